@@ -16,7 +16,8 @@ import time
 from pathlib import Path
 
 import keras
-from dlnode.keras import _traced
+from dlnode._run._tensors import save_arrays
+from dlnode.keras._traced import _capture
 from dlnode.keras._traced._stored import initial_arrays
 from networks import BATCH_SIZE, NETWORKS
 
@@ -26,14 +27,14 @@ def write(name: str, directory: Path) -> None:
     model, x, y = NETWORKS[name]()
     batch = x, y, None
     start = time.process_time()
-    captured = _traced.capture(model, batch, [BATCH_SIZE], [BATCH_SIZE] if model.loss else [])
+    captured = _capture.capture(model, batch, [BATCH_SIZE], [BATCH_SIZE] if model.loss else [])
     seconds = time.process_time() - start
 
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "program.json").write_bytes(captured.file)
-    _traced.save_arrays(directory / "state.safetensors", initial_arrays(captured.state))
+    save_arrays(directory / "state.safetensors", initial_arrays(captured.state))
     tensors = {f"batch/{i}": tensor for i, tensor in enumerate(captured.tensors(batch))}
-    _traced.save_arrays(directory / "batch.safetensors", tensors)
+    save_arrays(directory / "batch.safetensors", tensors)
     print(f"{directory}: {len(captured.file):,} bytes, traced in {seconds:.1f} s of CPU time", flush=True)
 
 

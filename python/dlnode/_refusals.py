@@ -3,17 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-import functools
-import inspect
 import os
 import traceback
 import warnings
-from collections.abc import Iterable, Iterator
-from typing import Any
-
-import numpy as np
-
-from dlnode.keras import _private
+from collections.abc import Iterator
 
 
 class TranslationError(ValueError):
@@ -92,56 +85,3 @@ class Refusals:
 
 def first_sentence(error: BaseException) -> str:
     return str(error).strip().partition("\n")[0].partition(". ")[0]
-
-
-def describe(thing: Any) -> str:
-    """Return the name of a function, or the class and the name of an object."""
-    if hasattr(thing, "__name__"):
-        return str(thing.__name__)
-    name = getattr(thing, "name", None)
-    return f"{type(thing).__name__} {name!r}" if name else type(thing).__name__
-
-
-def overrides(thing: Any, base: Any, method: str) -> bool:
-    """Report whether the class of an object, or the object itself, replaces a method of a base class."""
-    return getattr(getattr(thing, method, None), "__func__", None) is not getattr(base, method, None)
-
-
-def replaced_methods(thing: Any) -> list[str]:
-    """Return the methods of its class that an object has replaced. Keras itself wraps `build` and `quantize`."""
-    own = vars(thing).keys() - {"build", "quantize"}
-    return sorted(name for name in own if inspect.isfunction(getattr(type(thing), name, None)))
-
-
-# Arguments that do not change what a built model computes, or that are checked elsewhere.
-_IGNORED = {"name", "dtype", "trainable", "seed", "unroll", "use_cudnn", "unit_forget_bias", "synchronized"}
-
-
-def require_defaults(thing: Any, translated: Iterable[str]) -> None:
-    """Refuse each other argument that lacks its default. That includes the arguments of later releases of Keras."""
-    defaults = _defaults(thing.__class__)
-    known = _IGNORED.union(translated)
-    reasons = [f"its replaced method {name} is not supported" for name in replaced_methods(thing)]
-    for name, value in _private.config(thing).items():
-        if name in known or name.endswith("initializer"):
-            continue
-        if (value != defaults[name]) if name in defaults else value:
-            shown = value.get("class_name", value) if isinstance(value, dict) else repr(value)
-            reasons.append(f"{name}={shown} is not supported")
-    if reasons:
-        raise TranslationError(*reasons)
-
-
-def changed_arguments(thing: Any, **omitted: Any) -> dict[str, Any]:
-    """Return the arguments of an object of Keras that lack their defaults. `omitted` adds to its configuration."""
-    defaults = _defaults(thing.__class__)
-    known = defaults.keys() - _IGNORED - {"fn"}
-    given = _private.config(thing) | omitted
-    return {name: value for name, value in given.items() if name in known and not np.array_equal(value, defaults[name])}
-
-
-@functools.cache
-def _defaults(kind: Any) -> dict[str, Any]:
-    signatures = (inspect.signature(base.__init__) for base in reversed(kind.__mro__))
-    defaults = {name: given.default for signature in signatures for name, given in signature.parameters.items()}
-    return defaults | {"data_format": "channels_last"}

@@ -14,7 +14,11 @@ from typing import Any
 
 import keras
 import numpy as np
-from dlnode.keras import TranslationError, _traced
+from dlnode._graph._state import encoded
+from dlnode._run._tensors import load_arrays, save_arrays
+from dlnode.keras import TranslationError
+from dlnode.keras._traced import _capture, _probe
+from dlnode.keras._traced._capture import Captured
 from dlnode.keras._traced._stored import StoredVariable, initial_arrays
 
 SAMPLES = 6
@@ -37,21 +41,21 @@ def run(file: bytes, state: Arrays, tensors: list[Any], kind: str = "train") -> 
     """Return the next state and the logs of a step. Raises RuntimeError if the program is invalid or fails."""
     directory = _directory()
     (directory / "program").write_bytes(file)
-    _traced.save_arrays(directory / "inputs", state | {f"batch/{i}": tensor for i, tensor in enumerate(tensors)})
+    save_arrays(directory / "inputs", state | {f"batch/{i}": tensor for i, tensor in enumerate(tensors)})
     command = [str(directory / "runprogram"), "-program", "program", "-kind", kind, "-out", "results", "inputs"]
     process = subprocess.run(command, cwd=directory, capture_output=True, text=True)
     if process.returncode:
         raise RuntimeError(process.stderr)
-    results = _traced.load_arrays(directory / "results")
+    results = load_arrays(directory / "results")
     logs = {name.removeprefix("log/"): array for name, array in results.items() if name not in state}
     return {name: results[name] for name in state}, logs
 
 
-def assign(captured: _traced.Captured, arrays: Arrays) -> None:
+def assign(captured: Captured, arrays: Arrays) -> None:
     """Give the model some values of a state, as a fit does from a checkpoint."""
     for entry in captured.state.entries:
         if entry.name in arrays:
-            StoredVariable(captured.state, entry).assign(StoredVariable.encoded(entry, arrays[entry.name]))
+            StoredVariable(captured.state, entry).assign(encoded(entry, arrays[entry.name]))
 
 
 def floats(*shape: int) -> Any:
@@ -95,8 +99,8 @@ def around(function: Callable[[Any], Any], *shape: int, name: str | None = None)
     return model, (floats(*shape, 3), floats(1), None)
 
 
-def capture(model: Any, batch: Batch, **options: Any) -> _traced.Captured:
-    return _traced.capture(model, batch, [SAMPLES], **options)
+def capture(model: Any, batch: Batch, **options: Any) -> Captured:
+    return _capture.capture(model, batch, [SAMPLES], **options)
 
 
 def refusal(model: Any, batch: Batch) -> str:
@@ -118,10 +122,10 @@ def operations(file: bytes) -> Iterator[dict[str, Any]]:
             yield op
 
 
-def assert_same_gradients(model: Any, batch: Batch) -> _traced.Captured:
+def assert_same_gradients(model: Any, batch: Batch) -> Captured:
     """Compare the logs, the gradients and the statistics of one step with those of Keras."""
     captured = capture(model, batch)
-    probe = _traced.probe(captured, batch)
+    probe = _probe.probe(captured, batch)
     errors = probe.errors(*run(probe.file, probe.state, probe.tensors))
     assert probe.is_repeatable
     assert errors["gradients"]
@@ -129,7 +133,7 @@ def assert_same_gradients(model: Any, batch: Batch) -> _traced.Captured:
     return captured
 
 
-def assert_same_training(model: Any, batch: Batch) -> _traced.Captured:
+def assert_same_training(model: Any, batch: Batch) -> Captured:
     """Compare the state and the logs after two steps with those of `model.fit`."""
     captured = capture(model, batch)
     state = initial_arrays(captured.state)

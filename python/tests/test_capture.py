@@ -28,8 +28,11 @@ from captured import (
     run,
 )
 from common import stack
+from dlnode._graph._loops import STATED_BOUND
 from dlnode._graph.hlo._wire import Message
-from dlnode.keras import TranslationError, _traced
+from dlnode.keras import TranslationError
+from dlnode.keras._traced import _capture, _probe
+from dlnode.keras._traced._capture import Captured
 from dlnode.keras._traced._stored import initial_arrays
 from keras import layers, ops
 
@@ -49,7 +52,7 @@ def regression(**arguments: Any) -> tuple[Any, Batch]:
     return stack((3,), layers.Dense(2), **arguments), (floats(3), floats(2), None)
 
 
-def bounds(captured: _traced.Captured) -> list[int]:
+def bounds(captured: Captured) -> list[int]:
     return [op["bound"] for op in operations(captured.file) if op["op"] == "while"]
 
 
@@ -184,7 +187,7 @@ def test_a_loop_that_depends_on_the_data_gets_the_stated_bound() -> None:
         return x * ops.stop_gradient(ops.while_loop(lambda s: s > 0.01, lambda s: (s / 2,), (size,))[0])
 
     captured = assert_same_gradients(*around(scaled, name="halving"))
-    assert bounds(captured) == [_traced.STATED_BOUND]
+    assert bounds(captured) == [STATED_BOUND]
     assert captured.stated_bounds == ["Apply 'halving'"]
 
 
@@ -230,7 +233,7 @@ def test_logs_with_the_names_of_the_metrics_are_replaced_by_their_results_as_in_
 def test_each_batch_size_has_a_step_and_further_ones_share_the_state() -> None:
     model, (x, y, _) = regression(metrics=["mae"])
     weights = 1 + floats() ** 2
-    captured = _traced.capture(model, (x, y, weights), [4, SAMPLES, 4], [5], test_batch=(x, y, None))
+    captured = _capture.capture(model, (x, y, weights), [4, SAMPLES, 4], [5], test_batch=(x, y, None))
     steps = [(step["kind"], step["batch_size"]) for step in json.loads(captured.file)["steps"]]
     assert steps == [("train", SAMPLES), ("train", 4), ("test", 5)]
     for size, file in (5, captured.file), (2, captured.further("test", (x[:2], y[:2], None))):
@@ -257,7 +260,7 @@ def test_tracing_changes_no_variable_and_the_state_can_be_assigned() -> None:
     variables = [*model.variables, *model.optimizer.variables, *model.metrics_variables]
     before = [variable.numpy() for variable in variables]
     captured = capture(model, batch, test_sizes=[SAMPLES])
-    _traced.probe(captured, batch)
+    _probe.probe(captured, batch)
     np.testing.assert_equal([variable.numpy() for variable in variables], before)
 
     initial = initial_arrays(captured.state)
@@ -322,7 +325,7 @@ def test_mixed_precision_is_traced_in_float32() -> None:
 
 def test_the_probe_shows_a_wrong_gradient() -> None:
     model, batch = regression()
-    probe = _traced.probe(capture(model, batch), batch)
+    probe = _probe.probe(capture(model, batch), batch)
     state, logs = run(probe.file, probe.state, probe.tensors)
     logs["gradient:trainable/1"] *= 1.5
     wrong = {label: error for label, error in probe.errors(state, logs)["gradients"].items() if error > 1e-4}
@@ -372,7 +375,7 @@ def test_another_backend_is_told_which_would_work(monkeypatch: pytest.MonkeyPatc
 
 def test_only_one_module_has_private_names() -> None:
     found = []
-    for path in Path(_traced.__file__).parent.glob("*.py"):
+    for path in Path(_capture.__file__).parent.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())) if path.name != "_private.py" else ():
             is_foreign = isinstance(node, ast.Attribute) and getattr(node.value, "id", "") != "self"
             name = getattr(node, "attr", "") if is_foreign else getattr(node, "module", None) or ""

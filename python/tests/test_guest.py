@@ -22,7 +22,9 @@ from keras.src.legacy.preprocessing.image import ImageDataGenerator
 def test_only_one_module_has_the_private_names_of_keras():
     own = {"_replace"}  # of a NamedTuple
     found = []
-    for path in set(Path(dlnode.keras.__file__).parent.glob("*.py")) - {Path(dlnode.keras._private.__file__)}:
+    package = Path(dlnode.keras.__file__).parent
+    traced = set(package.glob("_traced/**/*.py"))  # test_capture.py checks these
+    for path in set(package.rglob("*.py")) - traced - {package / "_private.py"}:
         for node in ast.walk(ast.parse(path.read_text())):
             is_self = isinstance(getattr(node, "value", None), ast.Name) and node.value.id == "self"
             names = [getattr(node, "attr", ""), getattr(node, "module", ""), getattr(node, "name", "")]

@@ -16,8 +16,8 @@ from typing import Any, BinaryIO
 
 import numpy as np
 
+from dlnode._json import Json
 from dlnode._run import _checkpoints
-from dlnode._run._process import Json
 
 _MAGIC = b"dlnfeed\x01"
 _HEADER = struct.Struct("<8s3Q")  # the magic, the first batch, the end, and the oldest batch that is kept

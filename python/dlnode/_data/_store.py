@@ -10,21 +10,17 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import numpy as np
 
+from dlnode._messages import say
 from dlnode._refusals import require
-from dlnode._run._process import say
-from dlnode.keras._data._batches import Batch
-from dlnode.keras._data._source import Source
 
 Arrays = dict[str, Any]  # the job's inputs, targets and weights for some samples
 
 _HEADER_BYTES = 256
 _REPORT_SECONDS = 10
-_SURVEY_SECONDS = 10
-_SURVEYED_ROWS = 256  # of arrays, at once
 _KEY = np.dtype("S16")  # the hash of a sample
 
 _CHANGING = "each pass gives other samples"
@@ -37,6 +33,16 @@ class Unstorable(Exception):
 def _require_storable(condition: object, reason: str) -> None:
     if not condition:
         raise Unstorable(reason)
+
+
+class Source(Protocol):
+    """What a front end knows of the batches that it stores."""
+
+    batch_size: int
+    shuffle: bool
+    is_stream: bool  # whether each pass may give other samples, or another order
+    keeps_batches: bool  # whether a stream that shuffles whole batches must not be shuffled by sample
+    differences: list[str]  # from the framework, as warnings; storing may add to them
 
 
 @dataclass
@@ -134,15 +140,6 @@ def store_batch(directory: Path, arrays: Arrays) -> None:
     for name, array in arrays.items():
         require(array.dtype != object, "strings need a layer such as TextVectorization or StringLookup")
         np.save(directory / f"{name}.npy", np.ascontiguousarray(array))
-
-
-def survey(source: Source, convert: Callable[[Batch], Batch]) -> None:
-    """Raise the obstacles that only a pass over the data shows, as far as some seconds suffice. Nothing is written."""
-    deadline = time.monotonic() + _SURVEY_SECONDS
-    for batch in source.read(_SURVEYED_ROWS):
-        convert(batch)
-        if time.monotonic() > deadline:
-            return
 
 
 def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], source: Source) -> Stored:

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from dlnode._graph._functions import Function, Op, Value
-from dlnode._run._process import Json
-from dlnode.keras._traced._state import Entry
+from dlnode._graph._state import Entry
+from dlnode._json import Json
 
 VERSION = 1
 

@@ -7,7 +7,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
-from dlnode._run._process import Json
+from dlnode._json import Json
 
 _CHUNK_BYTES = 1 << 20
 

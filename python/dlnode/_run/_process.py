@@ -24,8 +24,8 @@ from pathlib import Path
 from typing import Any
 
 from dlnode import find_dlnode_bin
-
-Json = dict[str, Any]
+from dlnode._json import Json
+from dlnode._messages import say
 
 INVALID_JOB = 2  # an exit code
 
@@ -42,10 +42,6 @@ class ProgramError(RuntimeError):
     def __init__(self, message: str, returncode: int = 1) -> None:
         super().__init__(message.strip() or f"dlnode ended with code {returncode}")
         self.returncode = returncode
-
-
-def say(text: str) -> None:
-    print(f"dlnode: {text}", file=sys.stderr, flush=True)
 
 
 def executable() -> str:

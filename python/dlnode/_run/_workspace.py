@@ -28,8 +28,10 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any
 
+from dlnode._json import Json
+from dlnode._messages import say
 from dlnode._run import _locks
-from dlnode._run._process import Json, ProgramError, say
+from dlnode._run._process import ProgramError
 
 # This file marks a finished run while its result is handed over, and while the next fit has no run of its own.
 _NEEDED = "needed"

@@ -9,6 +9,7 @@ from typing import Any
 
 import keras
 
+from dlnode._refusals import Refusals, require
 from dlnode.keras._callbacks._roles import Callbacks
 from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._source import Reading, Source
@@ -63,7 +64,7 @@ class Data:
 
 
 @dataclass
-class Program:
+class Request:
     """What a call of `fit` asks for."""
 
     model: Any
@@ -94,3 +95,9 @@ def limit(name: str, wanted: int | None) -> int | None:
         return None
     warnings.warn(f"keras.config.{name}() limits this fit to {most}", stacklevel=3)
     return most
+
+
+def refuse_steps(request: Request, refusals: Refusals) -> None:
+    with refusals.about("steps_per_epoch"):
+        is_whole = (request.epochs.steps or 0) % request.model.steps_per_execution == 0
+        require(is_whole, "it must be a multiple of steps_per_execution")

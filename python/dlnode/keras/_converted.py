@@ -1,4 +1,4 @@
-"""What a fit needs of a model, whether the table has translated its layers or its step is traced."""
+"""What a fit needs of a converted model, whether the table has translated its layers or its step is traced."""
 
 from __future__ import annotations
 
@@ -9,19 +9,20 @@ from typing import Any
 
 import numpy as np
 
+from dlnode._json import Json
 from dlnode._refusals import Refusals, require
-from dlnode._run._process import Json
-from dlnode.keras._arguments import Program
+from dlnode._run import _rates
+from dlnode.keras import _optimizer, _schedules
+from dlnode.keras._arguments import Request
 from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._source import Source
-from dlnode.keras._table import _optimizers
-from dlnode.keras._table._network import Tensor
+from dlnode.keras._variables import Tensor
 from dlnode.keras._versions import Rules
 
 CHUNK_VALUES = 4_000_000  # that are converted at once
 
 
-class Translated(abc.ABC):
+class Converted(abc.ABC):
     """Attributes that a subclass sets:
 
     tensors: The weights, by their names in a checkpoint.
@@ -34,10 +35,10 @@ class Translated(abc.ABC):
     tensors: dict[str, Tensor]
     scalars: dict[str, str]
 
-    def __init__(self, program: Program, training: Source, rules: Rules) -> None:
-        self.program, self.model, self.callbacks, self.rules = program, program.model, program.callbacks, rules
-        self.epochs = program.epochs  # until the plan replaces them
-        self.training, self.validation = training, program.validation.source if program.validation else None
+    def __init__(self, request: Request, training: Source, rules: Rules) -> None:
+        self.request, self.model, self.callbacks, self.rules = request, request.model, request.callbacks, rules
+        self.epochs = request.epochs  # until the plan replaces them
+        self.training, self.validation = training, request.validation.source if request.validation else None
         self.fields: Json = {}
         self.origins: dict[str, str] = {}  # for each layer of the job, the part of the Keras model that it translates
         self.has_short_batch = False  # known once the data is stored
@@ -84,7 +85,7 @@ class Translated(abc.ABC):
 
     def start(self) -> dict[str, Tensor]:
         """Return the initial state of a run."""
-        return self.tensors | self.other_tensors(_optimizers.iterations(self.model.optimizer))
+        return self.tensors | self.other_tensors(_optimizer.iterations(self.model.optimizer))
 
     # The logs
 
@@ -132,21 +133,21 @@ class Translated(abc.ABC):
         """Return the job's field, if the optimizer begins at a step."""
         optimizer = self.model.optimizer
         if self.epochs.is_fed:  # each batch has its rate, so this one only identifies the run
-            return _optimizers.constant(_optimizers.rate_at(optimizer, start))
+            return _rates.constant(_schedules.rate_at(optimizer, start))
         ends = np.array(self.epochs.ends())
-        if _optimizers.has_schedule(optimizer):
+        if _optimizer.has_schedule(optimizer):
             steps = np.arange(ends[-1])
             in_program = np.round((start + steps) * self.epochs.growth)  # after the same number of samples
-            return _optimizers.table(steps, _optimizers.scheduled_rates(optimizer, in_program))
+            return _rates.table(steps, _schedules.scheduled_rates(optimizer, in_program))
         if not self.callbacks.scheduler:
-            return _optimizers.constant(_optimizers.current_rate(optimizer))
+            return _rates.constant(_optimizer.current_rate(optimizer))
         rates = np.array(self.epoch_rates(start))
         steps = np.unique([0, *ends[:-1], *(ends - 1)])  # the first and the last of each epoch
-        return _optimizers.table(steps, rates[np.searchsorted(ends, steps, side="right")])
+        return _rates.table(steps, rates[np.searchsorted(ends, steps, side="right")])
 
     def epoch_rates(self, start: int) -> list[float]:
         """Return the rates of the LearningRateScheduler, if the optimizer begins at a step."""
         if start not in self._epoch_rates:
             starts = {epoch: start + step for epoch, step in zip(self.epochs.numbers, [0, *self.epochs.ends()])}
-            self._epoch_rates[start] = _optimizers.epoch_rates(self.callbacks.scheduler, self.model.optimizer, starts)
+            self._epoch_rates[start] = _schedules.epoch_rates(self.callbacks.scheduler, self.model.optimizer, starts)
         return self._epoch_rates[start]

@@ -10,7 +10,7 @@ import keras
 
 from dlnode._refusals import Refusals
 from dlnode._run._process import Placement
-from dlnode.keras._arguments import Data, Epochs, Program, limit, require_positive
+from dlnode.keras._arguments import Data, Epochs, Request, limit, require_positive
 from dlnode.keras._callbacks._roles import Callbacks
 from dlnode.keras._data._batches import Batch, split
 from dlnode.keras._data._source import Reading
@@ -105,6 +105,6 @@ def fit(
         reading = Reading(validation_batch_size or batch_size, validation_steps, epochs, is_validation=True)
         validation = Data("validation_data", held_out, reading)
     schedule = Epochs(range(initial_epoch, epochs), steps_per_epoch, validation_freq)
-    program = Program(model, training, validation, schedule, hooks, class_weight)
+    request = Request(model, training, validation, schedule, hooks, class_weight)
     verbosity = 1 if verbose == "auto" else int(verbose or 0)
-    return Fit(program, placement, Sizing(machines, link, microbatch), verbosity).train(dir, refusals)
+    return Fit(request, placement, Sizing(machines, link, microbatch), verbosity).train(dir, refusals)

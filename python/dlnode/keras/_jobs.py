@@ -8,12 +8,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from dlnode._data._store import store_batch
+from dlnode._json import Json
+from dlnode._messages import say
 from dlnode._refusals import Refusals, warn
-from dlnode._run._process import Json, say
+from dlnode._run import _job_file
 from dlnode._run._workspace import Run, Workspace
-from dlnode.keras import _private, _variables
-from dlnode.keras._converted import Translated
-from dlnode.keras._table import _optimizers
+from dlnode.keras import _optimizer, _private, _variables
+from dlnode.keras._converted import Converted
 from dlnode.keras._table._check import Checked, ask
 from dlnode.keras._table._job import Translation, translate
 from dlnode.keras._traced._job import Tracing
@@ -35,7 +36,7 @@ class Sizing:
 
 @dataclass
 class Planned:
-    t: Translated
+    t: Converted
     job: Json  # without the fields that depend on the initial state
     plan: Json  # the answer of `dlnode job plan`
     sizing: Sizing
@@ -50,10 +51,10 @@ class Planned:
         identity |= {"initial_epoch": self.t.epochs.numbers.start, "checkpoint": None}
         identity.pop("batch_logs", None)
         if "feed" in identity:  # the sizes of the first batches may be random
-            identity["feed"] = [type(data.given.x).__name__ for data in self.t.program.data if data.is_fed]
+            identity["feed"] = [type(data.given.x).__name__ for data in self.t.request.data if data.is_fed]
         if self.t.epochs.is_fed:
             identity["batch"] = self.sizing.microbatch
-        return hashlib.sha256(_variables.encode(identity).encode()).hexdigest()
+        return hashlib.sha256(_job_file.encode(identity).encode()).hexdigest()
 
 
 class Jobs:
@@ -63,7 +64,7 @@ class Jobs:
         self.workspace, self.paths, self.shuffle, self.sizing = workspace, paths, shuffle, sizing
         self.reasons: dict[Path, str] = {}  # why `resume` has not taken a run
 
-    def plan(self, t: Translated, checked: Checked | None = None) -> Planned:
+    def plan(self, t: Converted, checked: Checked | None = None) -> Planned:
         """Return the job with its `batch` and `sync`. Where it trains has no effect on them."""
         epochs, sizing = t.epochs, self.sizing
         job: Json = {
@@ -91,7 +92,7 @@ class Jobs:
         t.epochs = replace(epochs, batch_size=plan["batch"]["global"])
         if epochs.steps:
             job["steps_per_epoch"] = t.epochs.steps = math.ceil(epochs.steps / t.epochs.growth)
-        if any(data.is_fed for data in t.program.data):
+        if any(data.is_fed for data in t.request.data):
             job["feed"] = _feed(t, job)
         return Planned(t, job, plan, sizing)
 
@@ -123,7 +124,7 @@ class Jobs:
                 if run.version == 1 and (wrong := " and ".join(sorted(newest.t.corrections))):
                     reasons[run.path] = f"an earlier release began {run.path.name}, and translated {wrong} wrongly"
                 continue
-            start, frozen = run.path / _variables.WEIGHTS, planned.t.frozen
+            start, frozen = run.path / _job_file.WEIGHTS, planned.t.frozen
             has_same_frozen = _variables.has_values(start, frozen)
             if not has_same_frozen and planned.t.rules.compares_frozen_weights:
                 reasons[run.path] = f"{run.path.name} began with other {planned.t.FROZEN}"
@@ -135,12 +136,12 @@ class Jobs:
                 return planned, run
         return None
 
-    def _plan_by(self, rules: Rules, newest: Translated) -> Planned | None:
+    def _plan_by(self, rules: Rules, newest: Converted) -> Planned | None:
         """Return the job by older rules, or None if those could not train this program."""
         if isinstance(newest, Tracing):
             return None
         refusals, planned = Refusals(), None
-        t = translate(newest.program, rules, refusals)
+        t = translate(newest.request, rules, refusals)
         with refusals.about(""):
             planned = self.plan(t) if t and not refusals else None
         if refusals.errors:
@@ -150,16 +151,16 @@ class Jobs:
     def begin(self, planned: Planned) -> Run:
         self.workspace.say_why_new(self.reasons)
         t, optimizer = planned.t, planned.t.model.optimizer
-        step = _optimizers.iterations(optimizer)
+        step = _optimizer.iterations(optimizer)
         directory = self.workspace.scratch / "run"
         directory.mkdir(mode=0o700)
         if fed := t.training.fed:
             store_batch(directory / EXAMPLE, t.arrays(fed.example, is_training=isinstance(t, Tracing)))
-        _variables.save(directory / _variables.WEIGHTS, t.start())
+        _variables.save(directory / _job_file.WEIGHTS, t.start())
         job = t.starting_at(planned.job, step, _private.seed()) | {"batch_logs": t.callbacks.needs_batch_logs}
         if t.callbacks.stops_in_python:
             job.pop("early_stopping", None)
-        _variables.write_job(directory / "job.yaml", job, t.origins)
+        _job_file.write_job(directory / "job.yaml", job, t.origins)
         return self.workspace.add(directory, planned.key, step, t.rules.version)
 
 
@@ -171,7 +172,7 @@ def _of_program(batch: Json, plan: Json) -> Json:
     return plan | {"batch": batch | {"microbatch": microbatch}, "nodes": nodes, "limit": limit}
 
 
-def _feed(t: Translated, job: Json) -> Json:
+def _feed(t: Converted, job: Json) -> Json:
     """Return the job's section `feed`."""
     training, validation = (bool(source and source.fed) for source in (t.training, t.validation))
     probed = max(source.batch_size for source in (t.training, t.validation) if source)
@@ -198,10 +199,10 @@ def _prepare(run: Run, planned: Planned) -> None:
     job, callbacks = run.path / "job.yaml", planned.t.callbacks
     if isinstance(planned.t, Tracing):
         planned.t.resume(job)
-    callbacks.stops_in_python = bool(callbacks.stopping) and not _variables.has_field(job, "early_stopping")
+    callbacks.stops_in_python = bool(callbacks.stopping) and not _job_file.has_field(job, "early_stopping")
     if run.result:
         say(f"taking the result of {run.path}, which had finished before the script was interrupted")
     else:
         say(f"resuming {run.path}; the model's new initial weights are ignored")
-        _variables.set_field(job, "checkpoint", {"epoch_states": callbacks.needs_weights})
-        _variables.set_field(job, "batch_logs", callbacks.needs_batch_logs)
+        _job_file.set_field(job, "checkpoint", {"epoch_states": callbacks.needs_weights})
+        _job_file.set_field(job, "batch_logs", callbacks.needs_batch_logs)

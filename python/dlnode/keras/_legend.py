@@ -17,13 +17,15 @@ from typing import Any
 import keras
 import numpy as np
 
-from dlnode._refusals import TranslationError, changed_arguments, overrides
-from dlnode._run._process import Json
+from dlnode._json import Json
+from dlnode._refusals import TranslationError
+from dlnode._run import _job_file
 from dlnode._run._workspace import replace_file
-from dlnode.keras import _private, _variables
-from dlnode.keras._converted import CHUNK_VALUES, Translated
+from dlnode.keras import _optimizer, _private
+from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import are_arrays, flatten, to_numpy
-from dlnode.keras._table import _objectives, _optimizers
+from dlnode.keras._objects import changed_arguments, overrides
+from dlnode.keras._table import _objectives
 from dlnode.keras._traced._job import Tracing
 
 _DIRECTIONS = {"down": "lower", "up": "higher"}
@@ -37,7 +39,7 @@ class Metric:
     definition: str = ""
 
 
-def write(run: Path, t: Translated, job: Json) -> None:
+def write(run: Path, t: Converted, job: Json) -> None:
     scalars = {key.removeprefix("val_"): scalar.removeprefix("val_") for key, scalar in t.scalars.items()}
     described = _describe_logs(t.model, set(scalars))
     names = collections.Counter(metric.name for key, metric in described.items() if key in scalars)
@@ -51,7 +53,7 @@ def write(run: Path, t: Translated, job: Json) -> None:
     if numbers.start:
         settings |= {"initial_epoch": numbers.start, "epochs": numbers.stop}
     legend = {"metrics": metrics, "set": _scored_set(run, t, job), "initial_epoch": numbers.start, "settings": settings}
-    replace_file(run / "legend.json", _variables.encode(legend))
+    replace_file(run / "legend.json", _job_file.encode(legend))
 
 
 def _describe_logs(model: Any, keys: set[str]) -> dict[str, Metric]:
@@ -129,8 +131,8 @@ def _penalties(model: Any) -> str:
 def _optimizer_settings(optimizer: Any) -> Json:
     """Return the settings of a traced step's optimizer, for which the job has only a placeholder."""
     settings: Json = {"optimizer": type(optimizer).__name__.lower()}
-    if _optimizers.has_rate_variable(optimizer):
-        settings["optimizer.learning_rate"] = _optimizers.current_rate(optimizer)
+    if _optimizer.has_rate_variable(optimizer):
+        settings["optimizer.learning_rate"] = _optimizer.current_rate(optimizer)
     else:
         settings["optimizer.learning_rate"] = type(_private.given_rate(optimizer)).__name__
     if _private.is_built_in(type(optimizer)) and not hasattr(optimizer, "inner_optimizer"):
@@ -140,13 +142,13 @@ def _optimizer_settings(optimizer: Any) -> Json:
     return settings
 
 
-def _scored_set(run: Path, t: Translated, job: Json) -> str:
+def _scored_set(run: Path, t: Converted, job: Json) -> str:
     """Return a hash of the validation data, or else of the training data. That of a fed dataset is unknown.
 
     Arrays count as the same data if they have the same targets and weights, so their inputs may be prepared otherwise.
     """
-    data = t.program.data[-1]
-    weights = None if t.program.validation else t.program.class_weight
+    data = t.request.data[-1]
+    weights = None if t.request.validation else t.request.class_weight
     steps = data.reading.steps and (data.reading.steps, data.reading.batch_size)
     digest = hashlib.sha256(repr((steps, weights)).encode())
     if are_arrays(data.given.x):
@@ -155,7 +157,7 @@ def _scored_set(run: Path, t: Translated, job: Json) -> str:
     elif data.is_fed:
         return ""
     else:
-        directory = run / job["data"]["arrays"]["validation" if t.program.validation else "path"]
+        directory = run / job["data"]["arrays"]["validation" if t.request.validation else "path"]
         arrays = [np.load(file, mmap_mode="r") for file in sorted(directory.glob("*.npy"))]
     for array in arrays:
         for chunk in _chunks(array):

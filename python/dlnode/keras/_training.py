@@ -16,22 +16,23 @@ from pathlib import Path
 
 import keras
 
-from dlnode._data._store import Stored, Unstorable, store, survey
-from dlnode._refusals import Disagreement, NeedsFeed, Refusals, SeveralShapes, TranslationError, describe, require, warn
-from dlnode._run._process import Placement, say
+from dlnode._data._store import Stored, Unstorable, store
+from dlnode._messages import say
+from dlnode._refusals import Disagreement, NeedsFeed, Refusals, SeveralShapes, TranslationError, require, warn
+from dlnode._run._process import Placement
 from dlnode._run._workspace import Run, Workspace, has_runs_of_version
-from dlnode.keras import _legend, _private
-from dlnode.keras._arguments import Data, Program
+from dlnode.keras import _legend, _optimizer, _private, _schedules
+from dlnode.keras._arguments import Data, Request
 from dlnode.keras._callbacks import _changes
 from dlnode.keras._callbacks._follow import Follower
 from dlnode.keras._callbacks._hooks import Hooks
-from dlnode.keras._converted import Translated
+from dlnode.keras._converted import Converted
 from dlnode.keras._data import _tf_data
 from dlnode.keras._data._batches import for_layers
 from dlnode.keras._data._source import SEVERAL_SHAPES
-from dlnode.keras._data._sources import open_fed, open_source, stand_in
+from dlnode.keras._data._sources import open_fed, open_source, stand_in, survey
 from dlnode.keras._jobs import EXAMPLE, Jobs, Planned, Sizing
-from dlnode.keras._table import _optimizers
+from dlnode.keras._objects import describe
 from dlnode.keras._table._check import Checked, check
 from dlnode.keras._table._differences import warn_of_differences
 from dlnode.keras._table._job import Translation, translate
@@ -43,10 +44,10 @@ from dlnode.keras._versions import Rules
 class Fit:
     """One call of `fit`."""
 
-    def __init__(self, program: Program, placement: Placement, sizing: Sizing, verbose: int) -> None:
-        self.program, self.placement, self.sizing, self.verbose = program, placement, sizing, verbose
-        self.model, self.callbacks = program.model, program.callbacks
-        self.hooks = Hooks(program, verbose)
+    def __init__(self, request: Request, placement: Placement, sizing: Sizing, verbose: int) -> None:
+        self.request, self.placement, self.sizing, self.verbose = request, placement, sizing, verbose
+        self.model, self.callbacks = request.model, request.callbacks
+        self.hooks = Hooks(request, verbose)
         self.is_first = True  # whether no run has begun or was resumed yet
         self.cause = ""  # the obstacle of the table for which the step is traced, if it is
 
@@ -55,11 +56,11 @@ class Fit:
         with contextlib.ExitStack() as stack:
             stack.callback(self._close_readers)
             may_resume_stored = has_runs_of_version(directory, 1)  # that version stored all data
-            for data in self.program.data:
+            for data in self.request.data:
                 data.reading.prefers_storing = may_resume_stored or self.sizing.machines > 1
                 if _tf_data.is_dataset(data.given.x):
                     _tf_data.fill_fragile_caches(data.given.x)
-            self._open_data(self.program.data, refusals)
+            self._open_data(self.request.data, refusals)
             t = self._translate(refusals)
             workspace = stack.enter_context(Workspace(directory))
             stack.enter_context(self._repeatable())
@@ -69,7 +70,7 @@ class Fit:
         return self.callbacks.history
 
     def _close_readers(self) -> None:
-        for data in self.program.data:
+        for data in self.request.data:
             if data.source and data.source.fed:
                 data.source.fed.reader.close()
 
@@ -81,7 +82,7 @@ class Fit:
         try:
             yield
         except BaseException:
-            if rate is not None and _optimizers.current_rate(optimizer) != rate:
+            if rate is not None and _optimizer.current_rate(optimizer) != rate:
                 optimizer.learning_rate = rate
                 say(f"the learning rate is {rate} again, so that the same call gives the same job")
             if stopping:  # some releases of Keras would keep it for the call that resumes
@@ -99,7 +100,7 @@ class Fit:
                     data.source = open_fed(data.given, data.reading, "a callback gets the logs of its batches")
                 else:
                     data.source = open_source(data.given, data.reading)
-        training = self.program.training
+        training = self.request.training
         training.source = training.source or stand_in(training.given, self.model)
 
     def _is_building(self, data: Data) -> bool:
@@ -113,16 +114,16 @@ class Fit:
             data.source = open_fed(data.given, data.reading, reason)
         refusals.check()
 
-    def _translate(self, found: Refusals) -> Translated:
+    def _translate(self, found: Refusals) -> Converted:
         """Return the translation or else the traced step, or raise the obstacles with those that were found before."""
-        program = self.program
+        request = self.request
         while True:
             general, of_table = Refusals(), Refusals()
             general.parts, general.errors = list(found.parts), list(found.errors)
             self._divide_work()
-            program.other_variables = []
+            request.other_variables = []
             try:
-                t = None if self.cause else translate(program, Rules(), of_table)
+                t = None if self.cause else translate(request, Rules(), of_table)
                 if t and not of_table or not can_trace():
                     self._refuse_feeds(general)
                 if general or of_table and not of_table.parts:
@@ -131,41 +132,41 @@ class Fit:
                     self._raise_obstacles(general)
                 return t if t and not of_table else self._trace(of_table)
             except NeedsFeed as need:
-                self._feed_instead(program.data[need.is_validation], need.reason)
+                self._feed_instead(request.data[need.is_validation], need.reason)
 
-    def _trace(self, of_table: Refusals) -> Translated:
+    def _trace(self, of_table: Refusals) -> Converted:
         """Trace the step, after the table has refused the program now or earlier."""
-        training, refusals = self.program.training.source, Refusals()
+        training, refusals = self.request.training.source, Refusals()
         assert training, "a program without obstacles has its data"
         if not can_trace():
             of_table.parts += why_no_tracing()
             self._raise_obstacles(of_table)
         self.cause = self.cause or of_table.parts[0]
-        if preferring := [data for data in self.program.data if data.reading.prefers_storing]:
+        if preferring := [data for data in self.request.data if data.reading.prefers_storing]:
             for data in preferring:  # neither machines= nor an earlier release needs stored data now
                 data.reading.prefers_storing = False
             self._open_data([data for data in preferring if not data.is_fed], refusals)
             refusals.check()
             return self._translate(Refusals())
         with refusals.about(""):
-            return Tracing(self.program, training, self.cause)
+            return Tracing(self.request, training, self.cause)
         self._raise_obstacles(refusals)
         raise AssertionError("an error was recorded")
 
     def _divide_work(self) -> None:
         """Decide which of the epochs' ends and rates the job knows, and which Python gives it."""
-        program, optimizer = self.program, self.model.optimizer
-        scheduler, plateau, epochs = self.callbacks.scheduler, self.callbacks.plateau, program.epochs
-        epochs.is_fed = program.training.is_fed
-        if _optimizers.has_rate_variable(optimizer):
-            if scheduler and (epochs.is_fed or not _optimizers.is_foreseeable(scheduler, optimizer, epochs.numbers)):
+        request, optimizer = self.request, self.model.optimizer
+        scheduler, plateau, epochs = self.callbacks.scheduler, self.callbacks.plateau, request.epochs
+        epochs.is_fed = request.training.is_fed
+        if _optimizer.has_rate_variable(optimizer):
+            if scheduler and (epochs.is_fed or not _schedules.is_foreseeable(scheduler, optimizer, epochs.numbers)):
                 self.callbacks.leave_to_python(scheduler)
-            if plateau and not _optimizers.current_rate(optimizer) > 0:
+            if plateau and not _optimizer.current_rate(optimizer) > 0:
                 self.callbacks.leave_to_python(plateau)
 
     def _refuse_feeds(self, refusals: Refusals) -> None:
         """Refuse fed data if the job has to be planned anew, as that of a traced step never is."""
-        for data in self.program.data:
+        for data in self.request.data:
             if data.source and data.source.fed:
                 with refusals.about(data.name):
                     cause = f"it cannot be stored, because {data.source.fed.reason}"
@@ -173,13 +174,13 @@ class Fit:
 
     def _raise_obstacles(self, refusals: Refusals) -> None:
         """If there are obstacles, raise them together with those that would show only while the data is stored."""
-        for data in self.program.data:
+        for data in self.request.data:
             if refusals.parts and data.source:
                 with refusals.about(data.name):
                     survey(data.source, for_layers if not can_trace() else lambda batch: batch)
         refusals.check()
 
-    def _prepare(self, t: Translated, workspace: Workspace) -> tuple[Translated, Checked, Jobs]:
+    def _prepare(self, t: Converted, workspace: Workspace) -> tuple[Converted, Checked, Jobs]:
         """Check the translation, and store the data that is not fed. That may change the translation."""
         while True:
             refusals = Refusals()
@@ -194,10 +195,10 @@ class Fit:
                 return t, checked, self._store_data(t, workspace)
             except NeedsFeed as need:
                 shutil.rmtree(workspace.scratch / "data")
-                self._feed_instead(self.program.data[need.is_validation], need.reason)
+                self._feed_instead(self.request.data[need.is_validation], need.reason)
                 t = self._translate(Refusals())
 
-    def _check(self, t: Translated, workspace: Workspace) -> Checked:
+    def _check(self, t: Converted, workspace: Workspace) -> Checked:
         directory = workspace.scratch / "check"
         shutil.rmtree(directory, ignore_errors=True)  # it exists after an earlier translation
         if isinstance(t, Translation):
@@ -211,12 +212,12 @@ class Fit:
         assert isinstance(t, Tracing)
         return Checked(t.job_scalars, False, check_traced(t, directory, self.sizing.machines))
 
-    def _store_data(self, t: Translated, workspace: Workspace) -> Jobs:
+    def _store_data(self, t: Converted, workspace: Workspace) -> Jobs:
         directory, epochs = workspace.scratch / "data", t.epochs
-        stored = {data.name: _store(t, data, directory) for data in self.program.data if not data.is_fed}
+        stored = {data.name: _store(t, data, directory) for data in self.request.data if not data.is_fed}
         t.has_short_batch = any(part.has_short_batch for part in stored.values())
         if isinstance(t, Tracing):
-            sizes = [_batch_sizes(data, stored.get(data.name)) for data in self.program.data]
+            sizes = [_batch_sizes(data, stored.get(data.name)) for data in self.request.data]
             t.trace_for(sizes[0], sizes[1] if len(sizes) > 1 else set())
         kept = f"../{workspace.keep_data(directory).name}" if stored else ""
         paths = {"path": f"{kept}/training"}
@@ -237,12 +238,12 @@ class Fit:
 
     # Runs
 
-    def _train_run(self, t: Translated, workspace: Workspace) -> set[str]:
+    def _train_run(self, t: Converted, workspace: Workspace) -> set[str]:
         """Begin or resume the run of a translation. Return the changes with which the fit continues, if it does."""
         t, checked, jobs = self._prepare(t, workspace)
         newest = jobs.plan(t, checked)
         resumed = jobs.resume(newest)
-        if not resumed and self.program.training.reading.prefers_storing and self.sizing.machines == 1:
+        if not resumed and self.request.training.reading.prefers_storing and self.sizing.machines == 1:
             return self._train_run(self._translate_again(), workspace)
         if self.is_first and isinstance(t, Translation):
             warn_of_differences(t, checked.has_exact_outputs)
@@ -264,22 +265,22 @@ class Fit:
             workspace.continue_after(run)
         return changes
 
-    def _translate_again(self) -> Translated:
+    def _translate_again(self) -> Converted:
         """Open the data as for a new run, after the run of an earlier release has proved to be that of another fit."""
-        refusals, program = Refusals(), self.program
-        for data in program.data:
+        refusals, request = Refusals(), self.request
+        for data in request.data:
             data.reading.prefers_storing = False
-        self._open_data([data for data in program.data if not data.is_fed], refusals)
-        program.epochs.steps = program.training.reading.steps
+        self._open_data([data for data in request.data if not data.is_fed], refusals)
+        request.epochs.steps = request.training.reading.steps
         return self._translate(refusals)
 
-    def _begin_callbacks(self, t: Translated) -> set[str]:
+    def _begin_callbacks(self, t: Converted) -> set[str]:
         """Call the hooks that precede the first step, if they could change the run. Return their changes."""
         hooks, epochs = self.hooks, t.epochs
         if not self.callbacks.may_change or not self.is_first:
             return set()
         if self.callbacks.scheduler:  # its rates follow from the one before the first epoch
-            t.epoch_rates(_optimizers.iterations(self.model.optimizer))
+            t.epoch_rates(_optimizer.iterations(self.model.optimizer))
         hooks.watch.remember()
         hooks.begin_training(epochs.numbers.stop, epochs.steps or (None if epochs.is_fed else epochs.batches), True)
         hooks.begin_epoch(epochs.numbers.start, is_observed=True)
@@ -290,20 +291,20 @@ class Fit:
             hooks.begin_first_batch()
         return changes
 
-    def _continuation(self, changes: set[str]) -> Translated:
+    def _continuation(self, changes: set[str]) -> Converted:
         """Translate the rest of the fit, after callbacks have made some changes."""
-        program, callbacks = self.program, self.callbacks
-        numbers = range(self.hooks.begun, program.epochs.numbers.stop)
-        program.epochs = replace(program.epochs, numbers=numbers, steps=program.training.reading.steps)
+        request, callbacks = self.request, self.callbacks
+        numbers = range(self.hooks.begun, request.epochs.numbers.stop)
+        request.epochs = replace(request.epochs, numbers=numbers, steps=request.training.reading.steps)
         if not self.is_first and self.verbose:
             say(f"callbacks have changed {_listed(changes)}, so a new run continues with epoch {numbers.start + 1}")
         callbacks.leave_to_python(callbacks.scheduler, callbacks.plateau)  # a new job would not know their states
         callbacks.stops_in_python = bool(callbacks.stopping)
-        for data in program.data:
+        for data in request.data:
             if not data.source or data.source.fed:
                 continue
             # What has changed once may change in each epoch, which a feed follows without another run.
-            may_recur = data.name in changes or _changes.RATE in changes and data is program.training
+            may_recur = data.name in changes or _changes.RATE in changes and data is request.training
             if may_recur and not data.source.augment and (self.sizing.machines == 1 or self.cause):
                 self._feed_instead(data, "a callback changes it or the learning rate")
             else:
@@ -329,7 +330,7 @@ class Fit:
             say(f"tracing the training step, because this part has no translation into dlnode's own layers: {cause}")
         for note in plan["notes"]:
             say(note)
-        fed = [(data.name, data.source.fed.reason) for data in self.program.data if data.source and data.source.fed]
+        fed = [(data.name, data.source.fed.reason) for data in self.request.data if data.source and data.source.fed]
         if placement.size > plan["nodes"]:
             say(self._idle_text(planned, is_fed=bool(fed)))
         if run.result:
@@ -356,7 +357,7 @@ class Fit:
         return f"{idle}, because {plan['limit']}. {'Larger batches would give them work' if is_fed else remedy}"
 
 
-def _store(t: Translated, data: Data, directory: Path) -> Stored:
+def _store(t: Converted, data: Data, directory: Path) -> Stored:
     source, is_validation = data.source, data.reading.is_validation
     assert source, "a program without obstacles has its data"
     path = directory / ("validation" if is_validation else "training")

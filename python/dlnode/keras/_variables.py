@@ -1,56 +1,26 @@
-"""Writes job files, and moves tensors between Keras variables and safetensors files."""
+"""Moves tensors between Keras variables and safetensors files."""
 
 from __future__ import annotations
 
 import json
 import math
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import keras
 import numpy as np
 
-from dlnode._run._process import Json
-from dlnode._run._workspace import replace_file
-from dlnode.keras._table._network import Tensor
-
-WEIGHTS = "start.safetensors"
+from dlnode._json import Json
+from dlnode._run._job_file import encode
 
 
-def encode(value: Any) -> str:
-    """Return JSON, which is also YAML. The value may contain NumPy's numbers and Keras' own sequences."""
-    return json.dumps(value, default=lambda other: np.asarray(other).tolist())
-
-
-def write_job(path: Path, job: Json, origins: dict[str, str]) -> None:
-    lines = ["# Written by dlnode.keras.fit. Its paths are relative to this directory."]
-    lines += [f"{name}: {encode(value)}" for name, value in job.items() if name != "model"]
-    lines += ["model:"] if "model" in job else []
-    for layer in job.get("model", ()):
-        ((kind, fields),) = layer.items()
-        lines.append(f"  - {kind}: {encode(fields)} # {origins[fields['name']]}")
-    replace_file(path, "\n".join(lines) + "\n")
-
-
-def set_field(path: Path, name: str, value: Any) -> None:
-    """Set a field in a file that `write_job` has written."""
-    lines = path.read_text(encoding="utf-8").splitlines(keepends=True)
-    if not has_field(path, name):
-        lines.insert(1, f"{name}:")
-    lines = [f"{name}: {encode(value)}\n" if line.startswith(f"{name}:") else line for line in lines]
-    replace_file(path, "".join(lines))
-
-
-def has_field(path: Path, name: str) -> bool:
-    """Report whether a file that `write_job` has written has a field."""
-    return any(line.startswith(f"{name}:") for line in path.read_text(encoding="utf-8").splitlines())
-
-
-def field(path: Path, name: str) -> Any:
-    """Return a field of a file that `write_job` has written."""
-    lines = path.read_text(encoding="utf-8").splitlines()
-    return json.loads(next(line for line in lines if line.startswith(f"{name}:")).partition(":")[2])
+@dataclass(frozen=True)
+class Tensor:
+    variable: Any
+    shape: tuple[int, ...]  # in the job
+    regularizer: Json | None = None  # that the job applies to it
 
 
 def values(variable: Any) -> Any:

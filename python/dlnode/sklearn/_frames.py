@@ -13,7 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 from sklearn.utils import check_array
 
-from dlnode._run._process import Json
+from dlnode._json import Json
 
 _NO_INTEGER = -(2**63)  # a missing value in a column of integers
 _MISSING_TYPES = {"NoneType", "NAType", "NaTType"}

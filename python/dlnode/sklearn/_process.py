@@ -14,7 +14,8 @@ import weakref
 from collections.abc import Callable, Sequence
 from typing import IO, cast
 
-from dlnode._run._process import Json, ProgramError, executable
+from dlnode._json import Json
+from dlnode._run._process import ProgramError, executable
 
 MOST_PROCESSES = 4  # that wait for requests; each holds three open files, and its models
 

@@ -10,7 +10,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from dlnode._run._process import Json, Placement, ProgramError, Training, say
+from dlnode._json import Json
+from dlnode._messages import say
+from dlnode._run._process import Placement, ProgramError, Training
 from dlnode._run._workspace import Run, Workspace
 from dlnode.sklearn._process import Client, check, warn
 from dlnode.sklearn._wording import Wording, is_moot

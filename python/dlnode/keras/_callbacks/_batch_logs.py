@@ -5,18 +5,18 @@ from __future__ import annotations
 import collections
 from collections.abc import Callable
 
-from dlnode._refusals import describe
-from dlnode._run._process import Json
+from dlnode._json import Json
+from dlnode.keras import _optimizer
 from dlnode.keras._callbacks import _changes
 from dlnode.keras._callbacks._hooks import REMEDY, Hooks
-from dlnode.keras._converted import Translated
-from dlnode.keras._table import _optimizers
+from dlnode.keras._converted import Converted
+from dlnode.keras._objects import describe
 
 
 class BatchLogs:
     """Epochs count from 1, as in the job."""
 
-    def __init__(self, t: Translated, hooks: Hooks, scalars: list[str], say: Callable[[str], None]) -> None:
+    def __init__(self, t: Converted, hooks: Hooks, scalars: list[str], say: Callable[[str], None]) -> None:
         self.t, self.scalars = t, scalars  # the names of the values in a log
         self.hooks, self.model, self.numbers, self.say = hooks, t.model, t.epochs.numbers, say
         self.callbacks = t.callbacks.for_batches
@@ -45,10 +45,10 @@ class BatchLogs:
                 break
             self.queue.popleft()
             if log["epoch"] == epoch:
-                _optimizers.set_iterations(optimizer, first_step + log["batch"] + 1)  # loggers read it
+                _optimizer.set_iterations(optimizer, first_step + log["batch"] + 1)  # loggers read it
                 self._show(log, "train")
         if is_loaded:  # a traced step may count otherwise
-            _optimizers.set_iterations(optimizer, before[_changes.OPTIMIZER])
+            _optimizer.set_iterations(optimizer, before[_changes.OPTIMIZER])
         elif _changes.scalars(optimizer)[_changes.RATE] != before[_changes.RATE]:
             raise self._error({_changes.RATE})
 

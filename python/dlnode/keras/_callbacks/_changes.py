@@ -8,9 +8,8 @@ from typing import Any
 import keras
 import numpy as np
 
-from dlnode.keras import _private
-from dlnode.keras._arguments import Program
-from dlnode.keras._table import _optimizers
+from dlnode.keras import _optimizer, _private
+from dlnode.keras._arguments import Request
 
 # The kinds of changes, as messages name them. Each argument with data is a further one.
 WEIGHTS = "the weights"
@@ -23,15 +22,15 @@ TRAINABLE = "which layers are trainable"
 class Watch:
     """Remembers the state of a program. It does nothing unless one of the callbacks could change that."""
 
-    def __init__(self, program: Program) -> None:
-        self.program, self.model = program, program.model
+    def __init__(self, request: Request) -> None:
+        self.request, self.model = request, request.model
         self.values: dict[int, tuple[Any, Any]] = {}  # by the id of a variable: its tensor, and its values in NumPy
         self.settings: dict[str, Any] = {}  # by the kind of a change
         self.checksums: dict[str, list[Any]] = {}  # by the name of an argument with data
 
     @property
     def is_on(self) -> bool:
-        return self.program.callbacks.has_custom_code
+        return self.request.callbacks.has_custom_code
 
     def remember(self) -> None:
         """Take the present state for the unchanged one."""
@@ -59,7 +58,7 @@ class Watch:
             changes.add(WEIGHTS)
         if OPTIMIZER not in changes and any(map(self._has_changed, self._optimizer_state())):
             changes.add(OPTIMIZER)
-        if any(map(self._has_changed, self.program.other_variables)):
+        if any(map(self._has_changed, self.request.other_variables)):
             changes.add(VARIABLES)
         return changes
 
@@ -77,7 +76,7 @@ class Watch:
         return not np.array_equal(now, array) and not np.array_equal(now, array, equal_nan=True)
 
     def _variables(self) -> list[Any]:
-        return [*self.model.weights, *self._optimizer_state(), *self.program.other_variables]
+        return [*self.model.weights, *self._optimizer_state(), *self.request.other_variables]
 
     def _optimizer_state(self) -> list[Any]:
         optimizer = self.model.optimizer
@@ -90,13 +89,13 @@ class Watch:
         return {OPTIMIZER: list(map(_Identity, compiled)), TRAINABLE: list(map(id, self.model.trainable_variables))}
 
     def _checksums(self) -> dict[str, list[Any]]:
-        return {data.name: list(map(_checksum, data.source.parts())) for data in self.program.data if data.source}
+        return {data.name: list(map(_checksum, data.source.parts())) for data in self.request.data if data.source}
 
 
 def scalars(optimizer: Any) -> dict[str, Any]:
     """Return the values of an optimizer that are cheap to compare, by the kind of their change."""
-    rate = None if _optimizers.has_schedule(optimizer) else _optimizers.current_rate(optimizer)
-    return {RATE: rate, OPTIMIZER: _optimizers.iterations(optimizer)}
+    rate = None if _optimizer.has_schedule(optimizer) else _optimizer.current_rate(optimizer)
+    return {RATE: rate, OPTIMIZER: _optimizer.iterations(optimizer)}
 
 
 class _Identity:

@@ -16,21 +16,22 @@ import keras
 import numpy as np
 
 from dlnode._data import _blocks
-from dlnode._refusals import describe, warn
+from dlnode._json import Json
+from dlnode._refusals import warn
 from dlnode._run import _checkpoints
-from dlnode._run._process import Json, Placement, ProgramError, Training
+from dlnode._run._process import Placement, ProgramError, Training
 from dlnode._run._workspace import Run
-from dlnode.keras import _private
+from dlnode.keras import _optimizer, _private
 from dlnode.keras._callbacks import _changes, _logs
 from dlnode.keras._callbacks._batch_logs import BatchLogs
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._callbacks._progress import Progress
 from dlnode.keras._callbacks._roles import minimizes
 from dlnode.keras._callbacks._weights import Weights
-from dlnode.keras._converted import Translated
+from dlnode.keras._converted import Converted
 from dlnode.keras._data._feeder import STOP_STEPS, Feeder
 from dlnode.keras._data._pace import Pace
-from dlnode.keras._table import _optimizers
+from dlnode.keras._objects import describe
 
 _IMPURE_SCHEDULER = "the function of LearningRateScheduler has given another rate than it did before training"
 _UNREPEATED = (
@@ -42,14 +43,14 @@ _UNREPEATED = (
 class Follower:
     """Epochs count from 1, as in the job."""
 
-    def __init__(self, t: Translated, run: Run, placement: Placement, scalars: list[str], hooks: Hooks) -> None:
+    def __init__(self, t: Converted, run: Run, placement: Placement, scalars: list[str], hooks: Hooks) -> None:
         self.t, self.run, self.placement, self.hooks = t, run, placement, hooks
         self.scalars = scalars  # the names of the values in a checkpoint's history
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
         self.progress = Progress(t.epochs, hooks.verbose)
         self.weights = Weights(t, run, hooks, self.progress.say)
         self.batches = BatchLogs(t, hooks, scalars, self.progress.say)
-        self.feeder = Feeder(t, run) if any(data.is_fed for data in t.program.data) else None
+        self.feeder = Feeder(t, run) if any(data.is_fed for data in t.request.data) else None
         self.rates = t.epoch_rates(run.optimizer_step) if t.callbacks.scheduler else []
         self.ended = 0  # the number of epochs whose end the callbacks have seen
         self.logs: dict[str, Any] = {}  # of the last of those
@@ -90,7 +91,7 @@ class Follower:
 
     def _supervise(self, is_new: bool) -> Json:
         """Run the program. Whatever ends this early, such as Ctrl-C, the nodes save their state first."""
-        step = _optimizers.iterations(self.model.optimizer)
+        step = _optimizer.iterations(self.model.optimizer)
         self.is_resuming = not is_new
         if is_new:
             self._begin(1, is_observed=True)
@@ -106,7 +107,7 @@ class Follower:
                 return self._follow(training)
             except BaseException as error:
                 if not self.callbacks.needs_weights:  # the model still has the weights of that step
-                    _optimizers.set_iterations(self.model.optimizer, step)
+                    _optimizer.set_iterations(self.model.optimizer, step)
                 self._abort(training, error)
                 raise
             finally:
@@ -375,7 +376,7 @@ class Follower:
     def _begin(self, epoch: int, is_observed: bool) -> None:
         if epoch > self.begun and self.callbacks.sets_rate and epoch - 1 in self.progress.ends:
             step = self.run.optimizer_step + self.progress.ends[epoch - 1]
-            _optimizers.set_iterations(self.model.optimizer, step)  # a scheduler may read it
+            _optimizer.set_iterations(self.model.optimizer, step)  # a scheduler may read it
         self.hooks.begin_epoch(self.numbers[epoch - 1], is_observed)
 
     def _end(self, report: Json, is_observed: bool) -> None:
@@ -386,7 +387,7 @@ class Follower:
             optimizer.learning_rate = report["learning_rate"]
         elif self.callbacks.scheduler and not self.hooks.has_set_rate:
             planned = self.rates[epoch - 1]
-            if not math.isclose(_optimizers.current_rate(optimizer), planned, rel_tol=1e-5, abs_tol=1e-37):
+            if not math.isclose(_optimizer.current_rate(optimizer), planned, rel_tol=1e-5, abs_tol=1e-37):
                 raise RuntimeError(_IMPURE_SCHEDULER)
         if is_observed and self.batches.queue:
             with self.hooks.noting_scalars():  # a change for the last batch is one between two epochs
@@ -426,7 +427,7 @@ class Follower:
             if callback is stopping and stops_in_python and is_observed:
                 self.hooks.is_stopped |= self.model.stop_training
         if is_observed and self.callbacks.observers:
-            rate = _optimizers.current_rate(self.model.optimizer) if self.hooks.has_set_rate else None
+            rate = _optimizer.current_rate(self.model.optimizer) if self.hooks.has_set_rate else None
             self.amendments.add(epoch, given, at_stopping, self.logs, rate)
         elif not is_observed and (rate := self.amendments.rate_after(epoch)) is not None:
             self.model.optimizer.learning_rate = rate

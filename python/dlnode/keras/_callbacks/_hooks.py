@@ -11,19 +11,20 @@ from typing import Any
 
 import keras
 
-from dlnode._refusals import TranslationError, describe
-from dlnode.keras._arguments import Program
+from dlnode._refusals import TranslationError
+from dlnode.keras._arguments import Request
 from dlnode.keras._callbacks import _changes
+from dlnode.keras._objects import describe
 
 
 class Hooks:
     """Epochs have Keras' numbers here."""
 
-    def __init__(self, program: Program, verbose: int) -> None:
-        self.model, self.callbacks, self.verbose = program.model, program.callbacks, verbose
-        self.watch = _changes.Watch(program)
+    def __init__(self, request: Request, verbose: int) -> None:
+        self.model, self.callbacks, self.verbose = request.model, request.callbacks, verbose
+        self.watch = _changes.Watch(request)
         self.listeners: list[Any] | None = None  # that have seen training begin; None until then
-        self.begun = program.epochs.numbers.start - 1  # the latest epoch whose beginning the callbacks have seen
+        self.begun = request.epochs.numbers.start - 1  # the latest epoch whose beginning the callbacks have seen
         self.open_batch: tuple[int, int] | None = None  # the epoch and the batch that have begun before training
         self.is_stopped = False  # by a callback, rather than by the job
         self.set_scalars: set[str] = set()  # the kinds of the optimizer's scalars that observers have set

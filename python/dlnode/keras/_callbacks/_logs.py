@@ -13,7 +13,7 @@ from typing import Any
 
 import keras
 
-from dlnode._run._process import Json
+from dlnode._json import Json
 
 _SERVING = "result", "reset_state", "update_state"
 

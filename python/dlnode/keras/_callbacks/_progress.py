@@ -7,7 +7,7 @@ from typing import Any
 
 import keras
 
-from dlnode._run._process import say
+from dlnode._messages import say
 from dlnode.keras._arguments import Epochs
 
 

@@ -9,9 +9,10 @@ from typing import Any
 import keras
 from keras import callbacks
 
-from dlnode._refusals import Refusals, describe, overrides, replaced_methods, require
-from dlnode._run._process import Json
+from dlnode._json import Json
+from dlnode._refusals import Refusals, require
 from dlnode.keras import _private
+from dlnode.keras._objects import describe, overrides, replaced_methods
 
 _TRAINING_HOOKS = [f"on_{phase}batch_{edge}" for phase in ("", "train_") for edge in ("begin", "end")]
 _VALIDATION_HOOKS = ["on_test_batch_begin", "on_test_batch_end"]

@@ -11,18 +11,17 @@ import numpy as np
 from dlnode._run import _checkpoints
 from dlnode._run._process import ProgramError
 from dlnode._run._workspace import Run, link_or_copy
-from dlnode.keras import _variables
+from dlnode.keras import _optimizer, _variables
 from dlnode.keras._callbacks._hooks import Hooks
-from dlnode.keras._converted import Translated
-from dlnode.keras._table import _optimizers
-from dlnode.keras._table._network import Tensor
+from dlnode.keras._converted import Converted
 from dlnode.keras._traced._job import Tracing
+from dlnode.keras._variables import Tensor
 
 
 class Weights:
     """Epochs count from 1, as in the job."""
 
-    def __init__(self, t: Translated, run: Run, hooks: Hooks, say: Callable[[str], None]) -> None:
+    def __init__(self, t: Converted, run: Run, hooks: Hooks, say: Callable[[str], None]) -> None:
         self.run, self.hooks, self.say = run, hooks, say
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
         self.is_traced = isinstance(t, Tracing)
@@ -39,7 +38,7 @@ class Weights:
         if self.is_traced:  # its state has the step of each optimizer
             self._load(checkpoint / "state.safetensors", self.state)
         elif step := self.run.optimizer_step + _checkpoints.manifest(checkpoint)["step"]:
-            _optimizers.set_iterations(self.optimizer, step)
+            _optimizer.set_iterations(self.optimizer, step)
             for name in self._load(checkpoint / "state.safetensors", self.state):
                 variable = self.state[name].variable  # local steps have no first moment
                 self.hooks.watch.assign(variable, np.zeros(variable.shape, "float32"))

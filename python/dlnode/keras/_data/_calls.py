@@ -17,8 +17,9 @@ from typing import Any, NamedTuple
 import keras
 import numpy as np
 
-from dlnode._refusals import Refusals, TranslationError, describe, first_sentence, require
+from dlnode._refusals import Refusals, TranslationError, first_sentence, require
 from dlnode.keras import _private
+from dlnode.keras._objects import describe
 from dlnode.keras._private import Functional, core_ops
 
 MASKS = ("mask", "query_mask", "value_mask", "key_mask")  # arguments that Keras fills in, and that dlnode derives

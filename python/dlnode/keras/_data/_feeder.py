@@ -16,15 +16,16 @@ import numpy as np
 
 from dlnode._data import _blocks
 from dlnode._data._blocks import Flags, Layout, Position, Writer
+from dlnode._json import Json
+from dlnode._messages import say
 from dlnode._refusals import TranslationError, warn
-from dlnode._run._process import Json, say
+from dlnode._run import _job_file
 from dlnode._run._workspace import Run, replace_file
-from dlnode.keras import _variables
-from dlnode.keras._converted import Translated
+from dlnode.keras import _optimizer, _schedules
+from dlnode.keras._converted import Converted
 from dlnode.keras._data._batches import to_batch
+from dlnode.keras._data._differences import EMPTY_EPOCHS
 from dlnode.keras._data._reader import Reader
-from dlnode.keras._table import _optimizers
-from dlnode.keras._table._differences import EMPTY_EPOCHS
 
 
 class Columns(NamedTuple):
@@ -42,11 +43,11 @@ _SCHEDULED_STEPS = 1000  # whose learning rates are computed at once
 class Feeder:
     """Epochs count from 1, as in the job."""
 
-    def __init__(self, t: Translated, run: Run) -> None:
+    def __init__(self, t: Converted, run: Run) -> None:
         self.t, self.run = t, run
         self.training = t.training.fed.reader if t.training.fed else None
         self.validation = t.validation.fed.reader if t.validation and t.validation.fed else None
-        self.largest = int(_variables.field(run.path / "job.yaml", "feed")["largest_batch"])
+        self.largest = int(_job_file.field(run.path / "job.yaml", "feed")["largest_batch"])
         self.names = t.column_names()
         self.empty = [column[:0] for column in self._columns(t.arrays(t.training.first))]
         widths = [int(np.prod(column.shape[1:])) for column in self.empty]
@@ -161,7 +162,7 @@ class Feeder:
             writer.append(self.empty, kind | Flags.IS_LAST)
             return
         skipped = writer.position.in_epoch
-        rate = writer.position.rate if skipped else _optimizers.current_rate(self.t.model.optimizer)
+        rate = writer.position.rate if skipped else _optimizer.current_rate(self.t.model.optimizer)
         if self.t.callbacks.plateau:  # the job lowers the first rate itself
             rate = writer.position.rate or rate
 
@@ -197,7 +198,7 @@ class Feeder:
         return self.t.epochs.validates(self.t.epochs.numbers[epoch - 1])
 
     def _rate(self, step: int, constant: float | None) -> float:
-        rate = self._scheduled_rate(step) if _optimizers.has_schedule(self.t.model.optimizer) else float(constant or 0)
+        rate = self._scheduled_rate(step) if _optimizer.has_schedule(self.t.model.optimizer) else float(constant or 0)
         if not 0 <= rate < math.inf:
             raise ValueError(f"the learning rate of step {step} is {rate} (want a finite number of at least 0)")
         return rate
@@ -207,7 +208,7 @@ class Feeder:
         chunk, index = divmod(step, _SCHEDULED_STEPS)
         if chunk != self._scheduled[0]:
             steps = self.run.optimizer_step + chunk * _SCHEDULED_STEPS + np.arange(_SCHEDULED_STEPS)
-            self._scheduled = chunk, _optimizers.scheduled_rates(optimizer, steps)
+            self._scheduled = chunk, _schedules.scheduled_rates(optimizer, steps)
         return float(self._scheduled[1][index])
 
     # Reading

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dlnode._run._process import Json
+from dlnode._json import Json
 from dlnode.keras._data._feeder import Feeder
 
 _LEAST_SECONDS = 5  # of training and waiting, before the rates mean something

@@ -10,10 +10,11 @@ from typing import Any
 import keras
 import numpy as np
 
-from dlnode._refusals import TranslationError, overrides
+from dlnode._refusals import TranslationError
 from dlnode.keras import _private
 from dlnode.keras._data import _tf_data
 from dlnode.keras._data._batches import Batch, count_samples
+from dlnode.keras._objects import overrides
 
 # The iterators of the last fits that were refused after their probes, by id. Another fit still gets all their elements.
 _unread: dict[int, tuple[Any, Iterator[Any]]] = {}

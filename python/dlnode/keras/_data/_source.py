@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from dlnode._run._process import Json
+from dlnode._json import Json
 from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._reader import Reader
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import math
+import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
@@ -39,6 +40,9 @@ _PROBED_BATCHES = 4  # whose sizes decide the microbatches of a feed
 _PEEKED_BATCHES = 2  # that Keras reads before training; no more are read if a callback could change them
 
 _FROZEN = "the {} data is stored once, although {}; for machines= and for runs of earlier releases, it has to be"
+
+_SURVEY_SECONDS = 10
+_SURVEYED_ROWS = 256  # of arrays, at once
 
 
 def open_source(data: Batch, reading: Reading) -> Source:
@@ -179,3 +183,12 @@ def _py_dataset(dataset: Any) -> Iterator[Any]:
     for index in range(dataset.num_batches):
         yield dataset[index]
     dataset.on_epoch_end()
+
+
+def survey(source: Source, convert: Callable[[Batch], Batch]) -> None:
+    """Raise the obstacles that only a pass over the data shows, as far as some seconds suffice. Nothing is written."""
+    deadline = time.monotonic() + _SURVEY_SECONDS
+    for batch in source.read(_SURVEYED_ROWS):
+        convert(batch)
+        if time.monotonic() > deadline:
+            return

@@ -7,8 +7,9 @@ from typing import Any
 import numpy as np
 from keras import layers
 
-from dlnode._refusals import require, require_defaults
-from dlnode._run._process import Json
+from dlnode._json import Json
+from dlnode._refusals import require
+from dlnode.keras._objects import require_defaults
 from dlnode.keras._versions import Rules
 
 # The arguments that are translated, as in the table of the other layers.

@@ -14,12 +14,14 @@ import keras
 import numpy as np
 
 from dlnode._data._store import store_batch
+from dlnode._json import Json
 from dlnode._refusals import Disagreement, TranslationError, warn
-from dlnode._run._process import INVALID_JOB, Json, ProgramError, query
+from dlnode._run import _job_file
+from dlnode._run._process import INVALID_JOB, ProgramError, query
 from dlnode.keras import _private, _variables
 from dlnode.keras._data._batches import FIRST_SAMPLES, Batch, for_layers
 from dlnode.keras._data._calls import call_model
-from dlnode.keras._table._inputs import to_backend
+from dlnode.keras._data._leading import to_backend
 from dlnode.keras._table._job import Translation
 from dlnode.keras._versions import REFERENCE
 
@@ -34,7 +36,7 @@ _GAIN_EXPONENTS = -10.0, 30.0  # the range in which a gain is searched by bisect
 
 def ask(t: Translation, directory: Path, job: Json, command: str, *flags: str) -> Json:
     """Run `dlnode job COMMAND`. An invalid job is a refusal, in which the layers have the names of Keras."""
-    _variables.write_job(directory / "job.yaml", job, t.net.origins)
+    _job_file.write_job(directory / "job.yaml", job, t.net.origins)
     try:
         return query(directory, "job", command, "job.yaml", *flags)
     except ProgramError as error:
@@ -106,7 +108,7 @@ def _random_heads(t: Translation, gain: float) -> Iterator[None]:
 
 
 def _compare(t: Translation, directory: Path, reference: _Reference, with_loss: bool) -> tuple[list[str], list[Any]]:
-    _variables.save(directory / _variables.WEIGHTS, t.net.tensors)
+    _variables.save(directory / _job_file.WEIGHTS, t.net.tensors)
     job = t.model_job(path=".") | {"batch": {"global": FIRST_SAMPLES, "microbatch": _FEWEST_SAMPLES}}
     with ThreadPoolExecutor(1) as pool:
         answer = pool.submit(ask, t, directory, job, "eval", "--outputs=outputs.npy")

@@ -9,17 +9,11 @@ import keras
 
 from dlnode._refusals import warn
 from dlnode.keras import _private
-from dlnode.keras._converted import Translated
 from dlnode.keras._data._calls import is_masked
-from dlnode.keras._table import _optimizers
+from dlnode.keras._data._differences import warn_of_unknown_length
 from dlnode.keras._table._job import Translation
 from dlnode.keras._table._network import RECURRENT
 from dlnode.keras._versions import NEWEST_KERAS, REFERENCE, keras_release
-
-EMPTY_EPOCHS = (
-    "Keras would take no step in the epoch after each pass over this dataset, whose length is unknown, but "
-    "dlnode trains in all epochs. Remove steps_per_epoch, or declare the length with assert_cardinality"
-)
 
 # For each call of `compile`, by its loss tracker, the ids of the variables that its first fit has trained.
 _trained: weakref.WeakKeyDictionary[Any, set[int]] = weakref.WeakKeyDictionary()
@@ -70,22 +64,6 @@ def _warn_of_tensorflow(t: Translation) -> None:
         warn(
             "layers were frozen after a fit. With TensorFlow, they would keep learning until compile is called, "
             "but dlnode freezes them. Call compile after changing `trainable`"
-        )
-
-
-def warn_of_unknown_length(t: Translated) -> None:
-    """Warn of what Keras does when it meets the end of training data whose length it does not know."""
-    epochs, fed, optimizer = t.epochs, t.training.fed, t.model.optimizer
-    is_pass_reached = epochs.steps and not epochs.is_fed and epochs.steps * (len(epochs.numbers) - 1) >= epochs.batches
-    if is_pass_reached and not t.training.has_length and epochs.batches % (epochs.steps or 1) == 0:
-        warn(EMPTY_EPOCHS)
-    runs_out = fed.reader.steps is None if fed else not t.training.has_length and not epochs.steps
-    reads_counter = _optimizers.has_schedule(optimizer) or hasattr(optimizer, "beta_2")
-    is_in_graph = keras.backend.backend() == "tensorflow" and not t.model.run_eagerly
-    if runs_out and reads_counter and is_in_graph and len(epochs.numbers) > 1:
-        warn(
-            "with TensorFlow, the optimizer may count one more step at the end of each pass over data of unknown "
-            "length. That shifts a schedule and the bias correction of Adam. dlnode counts only real steps"
         )
 
 

@@ -11,10 +11,11 @@ import keras
 import numpy as np
 from keras import layers
 
+from dlnode._json import Json
 from dlnode._refusals import Refusals, TranslationError, require
-from dlnode._run._process import Json
 from dlnode.keras import _private
 from dlnode.keras._data._calls import MASKS, Call, Trace, is_custom, may_run_in_keras, symbols
+from dlnode.keras._data._leading import to_backend
 from dlnode.keras._private import core_ops
 from dlnode.keras._table import _augment, _layers
 from dlnode.keras._table._masks import Masks
@@ -214,10 +215,3 @@ def _is_refused(call: Call) -> bool:
     """Report whether an earlier stage has refused a call, or the one that gives it inputs of unknown shape."""
     has_shapes = all(None not in tensor.shape[1:] for tensor in call.inputs)
     return is_custom(call.operation) or type(call.operation) in _ONLY_IN_KERAS or not has_shapes
-
-
-def to_backend(array: Any) -> Any:
-    """Return an array in a form that layers accept. Only TensorFlow has tensors of strings."""
-    if array.dtype != object:
-        return keras.ops.convert_to_tensor(np.ascontiguousarray(array))
-    return keras.ops.convert_to_tensor(array, "string") if keras.backend.backend() == "tensorflow" else array

@@ -9,34 +9,38 @@ from typing import Any
 import keras
 import numpy as np
 
-from dlnode._refusals import NeedsFeed, Refusals, SeveralShapes, describe, overrides, require
-from dlnode._run._process import Json
-from dlnode.keras import _private, _variables
-from dlnode.keras._arguments import Program
+from dlnode._json import Json
+from dlnode._refusals import NeedsFeed, Refusals, SeveralShapes, require
+from dlnode._run import _job_file
+from dlnode.keras import _objects, _optimizer, _private
+from dlnode.keras._arguments import Request
 from dlnode.keras._callbacks import _logs
-from dlnode.keras._converted import CHUNK_VALUES, Translated
+from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import Batch, flatten, for_layers, without_bools
 from dlnode.keras._data._calls import call_model, is_masked, symbolic, trace
+from dlnode.keras._data._leading import to_backend
 from dlnode.keras._data._source import Source
+from dlnode.keras._objects import describe, overrides
 from dlnode.keras._table import _objectives, _obstacles, _optimizers
-from dlnode.keras._table._inputs import Inputs, to_backend
-from dlnode.keras._table._network import Network, Tensor
+from dlnode.keras._table._inputs import Inputs
+from dlnode.keras._table._network import Network
 from dlnode.keras._table._objectives import Objectives
+from dlnode.keras._variables import Tensor
 from dlnode.keras._versions import Rules, keras_release
 
 
-def translate(program: Program, rules: Rules, refusals: Refusals) -> Translation | None:
+def translate(request: Request, rules: Rules, refusals: Refusals) -> Translation | None:
     """Record all obstacles of a program. The result may be used only if there are none.
 
     Each part is examined as far as the obstacles of the others allow.
     """
-    model, training = program.model, program.training.source
-    _obstacles.refuse_settings(program, refusals)
-    has_own_step = bool(set(_obstacles.own_methods(model, is_trained=True)) - {"fit"})
+    model, training = request.model, request.training.source
+    _obstacles.refuse_settings(request, refusals)
+    has_own_step = bool(set(_objects.own_methods(model, is_trained=True)) - {"fit"})
     with refusals.about("compile"):
         require(model.loss or has_own_step, "the model needs a loss")
 
-    for data in program.data:
+    for data in request.data:
         with refusals.about(data.name):
             if data.source and data.source.is_readable:
                 for_layers(data.source.first)
@@ -54,10 +58,10 @@ def translate(program: Program, rules: Rules, refusals: Refusals) -> Translation
     if not inputs:
         _obstacles.refuse_untraced(model, refusals)
     with refusals.about("the optimizer"):
-        _optimizers.require_built_for(model.optimizer, model.trainable_variables)
+        _optimizer.require_built_for(model.optimizer, model.trainable_variables)
     with refusals.about("compile"):
         if training and inputs and is_assigned:
-            return Translation(program, training, inputs, refusals)
+            return Translation(request, training, inputs, refusals)
     _objectives.refuse_unassigned(model, refusals)
     return None
 
@@ -84,17 +88,17 @@ def _translate_calls(model: Any, batch: Batch, rules: Rules, refusals: Refusals)
     return inputs
 
 
-class Translation(Translated):
+class Translation(Converted):
     """What has no translation is recorded in `refusals`. The methods may be used only if there is none."""
 
-    def __init__(self, program: Program, training: Source, inputs: Inputs, refusals: Refusals) -> None:
-        super().__init__(program, training, inputs.net.rules)
+    def __init__(self, request: Request, training: Source, inputs: Inputs, refusals: Refusals) -> None:
+        super().__init__(request, training, inputs.net.rules)
         self.inputs, self.trace, self.net = inputs, inputs.trace, inputs.net
         self.tensors, self.origins = self.net.tensors, self.net.origins
         self.has_weights = any(source and source.first.weight is not None for source in (training, self.validation))
         self.objectives = Objectives(self.model, self.trace.outputs, self.net, inputs.masks, refusals)
         self.scalars = dict(sorted(self.objectives.scalars.items()))
-        if program.validation:
+        if request.validation:
             self.scalars |= {f"val_{key}": f"val_{name}" for key, name in self.scalars.items()}
         if self.objectives.is_complete:  # otherwise the keys of the logs are unknown
             self.add_callback_fields(refusals)
@@ -111,10 +115,10 @@ class Translation(Translated):
         with refusals.about("sample weights"):
             has_positions = any(len(output.tensor.shape) > 2 for output in outputs)
             require(not (self.has_weights and has_positions), "they are supported only for outputs with one axis")
-        if self.program.class_weight:
+        if self.request.class_weight:
             with refusals.about("class_weight"):
                 require(training.first.weight is None, "it cannot be combined with sample weights")
-                self.fields["class_weight"] = self.objectives.class_weights(self.program.class_weight)
+                self.fields["class_weight"] = self.objectives.class_weights(self.request.class_weight)
         if training.is_readable:
             self._require_storable()
         if augment := training.augment or self.inputs.augment:
@@ -203,7 +207,7 @@ class Translation(Translated):
             "definitions": "keras",
             "data": {"arrays": arrays},
             "model": self.net.layers,
-            "weights": {"from": _variables.WEIGHTS},
+            "weights": {"from": _job_file.WEIGHTS},
             **self.objectives.fields(),
         }
 

@@ -11,12 +11,14 @@ import keras
 import numpy as np
 from keras import layers, regularizers
 
-from dlnode._refusals import describe, require, require_defaults
-from dlnode._run._process import Json
+from dlnode._json import Json
+from dlnode._refusals import require
 from dlnode.keras import _private
 from dlnode.keras._data._calls import MASKS, Call, is_custom, is_masked
+from dlnode.keras._objects import describe, require_defaults
 from dlnode.keras._table import _operations as operations
-from dlnode.keras._table._network import RECURRENT, Network, Node, Tensor, constant
+from dlnode.keras._table._network import RECURRENT, Network, Node, constant
+from dlnode.keras._variables import Tensor
 
 
 @dataclass(frozen=True)

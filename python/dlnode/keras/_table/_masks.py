@@ -14,8 +14,9 @@ from typing import Any
 import keras
 from keras import layers
 
-from dlnode._refusals import TranslationError, describe, require
+from dlnode._refusals import TranslationError, require
 from dlnode.keras._data._calls import MASKS, Call, Trace, symbols
+from dlnode.keras._objects import describe
 from dlnode.keras._private import mask_of, numpy_ops
 from dlnode.keras._table._network import Network
 

@@ -11,9 +11,10 @@ from typing import Any
 import keras
 import numpy as np
 
+from dlnode._json import Json
 from dlnode._refusals import require
-from dlnode._run._process import Json
 from dlnode.keras import _private
+from dlnode.keras._variables import Tensor
 from dlnode.keras._versions import Rules
 
 
@@ -31,13 +32,6 @@ class Node:
         axis = keras_axis % (len(self.shape) + 1)
         require(axis > 0, "operations across the samples of a batch are not supported")
         return axis - 1
-
-
-@dataclass(frozen=True)
-class Tensor:
-    variable: Any
-    shape: tuple[int, ...]  # in the job
-    regularizer: Json | None = None  # that the job applies to it
 
 
 class Network:

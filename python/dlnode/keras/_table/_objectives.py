@@ -10,11 +10,12 @@ from typing import Any
 import keras
 from keras import losses, metrics
 
-from dlnode._refusals import Refusals, TranslationError, describe, require, require_defaults
-from dlnode._run._process import Json
+from dlnode._json import Json
+from dlnode._refusals import Refusals, TranslationError, require
 from dlnode.keras import _private
 from dlnode.keras._callbacks import _logs
 from dlnode.keras._data._batches import flatten
+from dlnode.keras._objects import describe, require_defaults
 from dlnode.keras._table._masks import Masks
 from dlnode.keras._table._network import Network
 

@@ -3,81 +3,31 @@
 from __future__ import annotations
 
 import collections
-import inspect
-import traceback
 from typing import Any
 
 import keras
 
-from dlnode._refusals import Refusals, describe, replaced_methods, require
+from dlnode._refusals import Refusals, require
 from dlnode.keras import _private
-from dlnode.keras._arguments import Program
+from dlnode.keras._arguments import Request, refuse_steps
 from dlnode.keras._data._calls import is_custom, require_stateless
+from dlnode.keras._objects import describe, own_methods, replaced_methods
 from dlnode.keras._table import _augment, _inputs, _layers, _optimizers
 from dlnode.keras._table._network import Network
 
-# Keras' trainer reads these from each layer. The translation runs only a layer's `call` and `compute_mask`.
-_LAYER_ATTRIBUTES = {"losses", "metrics", "stateless_call", "trainable_variables", "trainable_weights"}
 
-# The parts of Keras' trainer whose names have these words do not run during `model.fit`.
-_OUTSIDE_OF_FIT = "compile", "metrics_names", "on_batch", "predict"
-
-# The parts of Keras' trainer that call the steps.
-_AROUND_STEPS = "evaluate", "fit", "make_test_function", "make_train_function"
-
-
-def own_methods(layer: Any, is_trained: bool) -> list[str]:
-    """Return the methods and properties that a layer overrides, and that Keras would use but the translation not."""
-    names = set(_LAYER_ATTRIBUTES)
-    if is_trained:
-        names |= {name for name in _private.trainer_attributes() if not any(w in name for w in _OUTSIDE_OF_FIT)}
-        names.discard("loss")  # with TensorFlow, this is a deprecated method, which `compile` replaces by its argument
-    bases = type(layer).__mro__
-    own = {name for base in bases[: bases.index(keras.Layer)] if not _private.is_built_in(base) for name in vars(base)}
-    found = names & own.union(replaced_methods(layer))
-    return sorted(found - {"fit"} if _is_called_by_own_fit(layer) else found)
-
-
-def _is_called_by_own_fit(model: Any) -> bool:
-    """Report whether the model's own `fit` is running. It has then replaced its call of `super().fit`."""
-    method = getattr(model, "fit", print)
-    code = getattr(inspect.unwrap(getattr(method, "func", method)), "__code__", None)  # it may be a partial
-    return any(frame.f_code is code for frame, _ in traceback.walk_stack(None))
-
-
-def refuse_settings(program: Program, refusals: Refusals) -> None:
+def refuse_settings(request: Request, refusals: Refusals) -> None:
     """Refuse what needs neither data nor a trace to be found."""
-    model, callbacks = program.model, program.callbacks
+    model, callbacks = request.model, request.callbacks
     for layer in _private.all_layers(model):
         _refuse_layer(layer, layer is model, refusals)
     with refusals.about("keras.config"):
         require(keras.config.epsilon() == 1e-7, "set_epsilon is not supported")
-    _refuse_steps(program, refusals)
+    refuse_steps(request, refusals)
     with refusals.about("the optimizer"):
         _optimizers.require_supported(model.optimizer)
     with refusals.about("the learning rate"):
         _optimizers.require_rates(model.optimizer, callbacks.sets_rate)
-
-
-def refuse_for_tracing(program: Program, refusals: Refusals) -> None:
-    """Refuse what a trace of the steps would not include."""
-    model = program.model
-    with refusals.about(describe(model)):
-        own = [name for name in own_methods(model, is_trained=True) if name in _AROUND_STEPS]
-        require(not own, f"dlnode would not run its own {' and '.join(own)}")
-    _refuse_steps(program, refusals)
-    if "train_step" not in own_methods(model, is_trained=True):
-        with refusals.about("the optimizer"):
-            _optimizers.require_built_for(model.optimizer, model.trainable_variables)
-    with refusals.about("the learning rate"):
-        is_settable = _optimizers.has_rate_variable(model.optimizer) or not program.callbacks.sets_rate
-        require(is_settable, "a callback cannot set the learning rate of a schedule")
-
-
-def _refuse_steps(program: Program, refusals: Refusals) -> None:
-    with refusals.about("steps_per_epoch"):
-        is_whole = (program.epochs.steps or 0) % program.model.steps_per_execution == 0
-        require(is_whole, "it must be a multiple of steps_per_execution")
 
 
 def _refuse_layer(layer: Any, is_trained: bool, refusals: Refusals) -> None:

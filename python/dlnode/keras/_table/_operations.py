@@ -13,13 +13,15 @@ import keras
 import numpy as np
 from keras import activations, layers
 
-from dlnode._refusals import describe, require
+from dlnode._refusals import require
 from dlnode.keras import _private
 from dlnode.keras._data._calls import Call
+from dlnode.keras._objects import describe
 from dlnode.keras._private import ReLUOperation
 from dlnode.keras._private import nn_ops as nn
 from dlnode.keras._private import numpy_ops as ops
-from dlnode.keras._table._network import Network, Node, Tensor, constant
+from dlnode.keras._table._network import Network, Node, constant
+from dlnode.keras._variables import Tensor
 
 Emit = Callable[[Network, Call], Node]
 

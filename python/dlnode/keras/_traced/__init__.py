@@ -28,11 +28,3 @@ All of them may use these:
     _graph                    the types of the format, and a builder
     _private                  the private names of Keras and its backends
 """
-
-from dlnode._graph._loops import STATED_BOUND
-from dlnode._run._tensors import load_arrays, save_arrays
-from dlnode.keras._traced._capture import Captured, capture
-from dlnode.keras._traced._probe import Probe, probe
-from dlnode.keras._traced._state import Entry, State
-
-__all__ = ["STATED_BOUND", "Captured", "Entry", "Probe", "State", "capture", "load_arrays", "probe", "save_arrays"]

@@ -12,12 +12,13 @@ import numpy as np
 
 from dlnode._graph import _file, _random
 from dlnode._graph._functions import TYPES
+from dlnode._graph._state import Held
 from dlnode._refusals import Refusals, TranslationError, require
 from dlnode.keras._private import all_layers
 from dlnode.keras._traced import _effects, _lower
 from dlnode.keras._traced._lower import Lowered
 from dlnode.keras._traced._origins import Origins
-from dlnode.keras._traced._state import Held, State
+from dlnode.keras._traced._state import State
 from dlnode.keras._traced._step import Backend, Front, Step
 
 Batch = Sequence[Any]  # x, y and sample_weight: each is None, an array, or a nested structure of arrays

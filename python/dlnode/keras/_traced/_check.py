@@ -10,12 +10,15 @@ from typing import Any
 import keras
 import numpy as np
 
+from dlnode._graph._loops import STATED_BOUND
+from dlnode._graph._state import decoded, encoded, stored_name
+from dlnode._json import Json
 from dlnode._refusals import TranslationError, warn
-from dlnode._run._process import INVALID_JOB, Json, ProgramError, query
-from dlnode.keras._table._differences import warn_of_unknown_length
-from dlnode.keras._traced import STATED_BOUND, Probe, load_arrays, probe, save_arrays
+from dlnode._run._process import INVALID_JOB, ProgramError, query
+from dlnode._run._tensors import load_arrays, save_arrays
+from dlnode.keras._data._differences import warn_of_unknown_length
 from dlnode.keras._traced._job import Tracing, as_text
-from dlnode.keras._traced._stored import StoredVariable, stored_name
+from dlnode.keras._traced._probe import Probe, probe
 
 # Of the relative errors. Rounding moves a value across the kink of a ReLU or a maximum now and then, and a deep network
 # with normalizations amplifies that.
@@ -42,7 +45,7 @@ def check_traced(t: Tracing, directory: Path, machines: int) -> Json:
 
     results = load_arrays(directory / "results.safetensors")
     variables = [tensor.variable for tensor in t.tensors.values()]
-    state = expected.state | {v.entry.name: v.decoded(results[stored_name(v.entry)]) for v in variables}
+    state = expected.state | {v.entry.name: decoded(v.entry, results[stored_name(v.entry)]) for v in variables}
     errors = expected.errors(state, {name: results[f"log/{name}"] for name in expected.logs})
     for group, tolerance in (_TOLERANCES | {"gradients": gradient_tolerance(errors["gradients"].values())}).items():
         for label, error in errors[group].items():
@@ -63,7 +66,7 @@ def gradient_tolerance(errors: Collection[float]) -> float:
 
 def _run(t: Tracing, expected: Probe, directory: Path, machines: int) -> Json:
     entries = [entry for entry in t.captured.state.entries if expected.state[entry.name].size]
-    inputs: dict[str, Any] = {stored_name(e): StoredVariable.encoded(e, expected.state[e.name]) for e in entries}
+    inputs: dict[str, Any] = {stored_name(e): encoded(e, expected.state[e.name]) for e in entries}
     columns = [tensor.reshape(len(tensor), -1) for tensor in expected.tensors]
     save_arrays(directory / "inputs.safetensors", inputs | {"samples": np.concatenate(columns, 1, dtype="float32")})
     (directory / "program").write_bytes(as_text(expected.file))

@@ -16,8 +16,8 @@ from keras import layers
 from dlnode._refusals import require
 from dlnode.keras import _private
 from dlnode.keras._data._calls import MASKS, Call, Trace, is_custom, may_run_in_keras, symbols, trace_graph
-from dlnode.keras._table._inputs import to_backend
-from dlnode.keras._table._obstacles import own_methods
+from dlnode.keras._data._leading import to_backend
+from dlnode.keras._objects import own_methods
 
 _LOOKUPS = layers.HashedCrossing, layers.Hashing, layers.IntegerLookup, layers.StringLookup, layers.TextVectorization
 _ENCODINGS = layers.CategoryEncoding, layers.Discretization  # XLA can compile only some of their modes

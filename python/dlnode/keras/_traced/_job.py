@@ -14,19 +14,22 @@ from typing import Any
 import keras
 import numpy as np
 
+from dlnode._data._samples import Form, Samples, form_of
+from dlnode._graph._state import WEIGHT_ROLES
+from dlnode._json import Json
 from dlnode._refusals import NeedsFeed, Refusals, require
-from dlnode._run._process import Json
-from dlnode.keras import _private, _variables
-from dlnode.keras._arguments import Program
-from dlnode.keras._converted import CHUNK_VALUES, Translated
+from dlnode._run import _job_file
+from dlnode.keras import _optimizer, _private
+from dlnode.keras._arguments import Request
+from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import Batch, rows
 from dlnode.keras._data._source import SEVERAL_SHAPES, Source
-from dlnode.keras._table import _obstacles, _optimizers
-from dlnode.keras._table._network import Tensor
-from dlnode.keras._traced import capture
-from dlnode.keras._traced._batches import Form, Samples, for_step, form_of
+from dlnode.keras._traced import _obstacles
+from dlnode.keras._traced._batches import for_step
+from dlnode.keras._traced._capture import capture
 from dlnode.keras._traced._front import Front, find_front
-from dlnode.keras._traced._stored import WEIGHT_ROLES, initial_tensors, stored_tensors
+from dlnode.keras._traced._stored import initial_tensors, stored_tensors
+from dlnode.keras._variables import Tensor
 from dlnode.keras._versions import Rules
 
 MOST_FURTHER_SIZES = 256  # of the batches of a feed or their samples; a step is traced for each while the nodes train
@@ -49,18 +52,18 @@ def as_text(file: bytes) -> bytes:
     return base64.b64encode(gzip.compress(file, compresslevel=4, mtime=0))
 
 
-class Tracing(Translated):
+class Tracing(Converted):
     """Raises TranslationError with each part that cannot be traced. `cause` is an obstacle of the table."""
 
     FROZEN = "values in the variables that it does not train"
     ALLOWS_NONFINITE = True
 
-    def __init__(self, program: Program, training: Source, cause: str) -> None:
-        super().__init__(program, training, Rules())
+    def __init__(self, request: Request, training: Source, cause: str) -> None:
+        super().__init__(request, training, Rules())
         self.cause = cause
         self._require_storable()
         refusals = Refusals()
-        _obstacles.refuse_for_tracing(program, refusals)
+        _obstacles.refuse_for_tracing(request, refusals)
         self.front: Front | None = None
         with refusals.about(""):
             self.front = find_front(self.model, training.first.x)
@@ -70,7 +73,7 @@ class Tracing(Translated):
             test = self._for_step(_whole_batch(self.validation), is_training=False) if self.validation else None
         refusals.check()
         self.examples = {"train": self.example} | ({"test": test} if test else {})
-        self.samples = Samples(list(self.examples.values()), self._has_several_shapes())
+        self.samples = Samples([batch.arrays for batch in self.examples.values()], self._has_several_shapes())
         self._require_feeds()
 
         sizes = [self.example.size], [test.size] if test else []
@@ -88,7 +91,7 @@ class Tracing(Translated):
 
         entries = self.captured.state.entries
         self.tensors = stored_tensors(self.captured.state, [entry for entry in entries if entry.role in WEIGHT_ROLES])
-        program.other_variables = self._other_variables()
+        request.other_variables = self._other_variables()
         with refusals.about("the learning rate"):
             is_written = any(entry.is_learning_rate and entry.name in self._changed() for entry in entries)
             require(not (is_written and self.callbacks.sets_rate), "both the step and a callback set it")
@@ -125,7 +128,7 @@ class Tracing(Translated):
 
     def _seed(self) -> int:
         """Return the seed of the random operations that have none. A second fit must draw other numbers."""
-        text = f"{_private.seed()} {_optimizers.iterations(self.model.optimizer)} {self.epochs.numbers.start}"
+        text = f"{_private.seed()} {_optimizer.iterations(self.model.optimizer)} {self.epochs.numbers.start}"
         return int.from_bytes(hashlib.sha256(text.encode()).digest()[:6], "big")
 
     def _other_variables(self) -> list[Any]:
@@ -168,13 +171,13 @@ class Tracing(Translated):
 
     def resume(self, job: Path) -> None:
         """Take the steps of the stored job, since the first batches of fed data may have other sizes now."""
-        file = json.loads(gzip.decompress(base64.b64decode(_variables.field(job, "program")["steps"])))
+        file = json.loads(gzip.decompress(base64.b64decode(_job_file.field(job, "program")["steps"])))
         self.steps = {(step["kind"], step["batch_size"]): step for step in file["steps"]}
 
     def _further_program(self, kind: str, batch: Batch) -> bytes:
         """Return the program that a batch of the feed must bring, or nothing if the job has its step."""
-        form = form_of(batch)
-        if (kind, batch.size) in self.steps and form == form_of(self.examples[kind]):
+        form = form_of(batch.arrays)
+        if (kind, batch.size) in self.steps and form == form_of(self.examples[kind].arrays):
             return b""
         key = kind, batch.size, form
         if key not in self.further:
@@ -186,7 +189,7 @@ class Tracing(Translated):
     # The data
 
     def _for_step(self, batch: Batch, is_training: bool) -> Batch:
-        return for_step(batch, self.front, self.program.class_weight, is_training)
+        return for_step(batch, self.front, self.request.class_weight, is_training)
 
     def arrays(self, batch: Batch, scale: float = 1, is_training: bool = False) -> dict[str, Any]:
         return self._arrays(self._for_step(batch, is_training), scale)
@@ -195,7 +198,7 @@ class Tracing(Translated):
         if scale != self.training.scale:
             factor = np.float32(self.training.scale / scale)
             batch = batch._replace(x=keras.tree.map_structure(lambda array: array * factor, batch.x))
-        return self.samples.arrays(batch)
+        return self.samples.arrays(batch.arrays)
 
     def for_feed(self, batch: Batch, is_training: bool) -> tuple[dict[str, Any], bytes]:
         batch = self._for_step(batch, is_training)
@@ -265,7 +268,7 @@ class Tracing(Translated):
             "name": "keras",
             "definitions": "keras",
             "data": {"arrays": arrays},
-            "weights": {"from": _variables.WEIGHTS},
+            "weights": {"from": _job_file.WEIGHTS},
             "program": program,
         }
 
@@ -283,7 +286,7 @@ class Tracing(Translated):
         return job | {"program": job["program"] | {"steps": digest.hexdigest()}}
 
     def learning_rate(self, start: int) -> float | Json:
-        if _optimizers.has_rate_variable(self.model.optimizer):
+        if _optimizer.has_rate_variable(self.model.optimizer):
             return super().learning_rate(start)
         return 0.001  # the program computes its rate, and ignores this one
 

@@ -15,10 +15,11 @@ from dlnode._graph._file import FileStep
 from dlnode._graph._functions import UNSUPPORTED, Function, Op, Value
 from dlnode._graph._loops import bound_loops
 from dlnode._graph._prune import all_ops, pruned, used_inputs
+from dlnode._graph._state import Held
 from dlnode._graph.hlo._convert import Converter
 from dlnode._graph.hlo._module import Module
 from dlnode._refusals import TranslationError, first_sentence, require
-from dlnode.keras._traced._state import Held, State
+from dlnode.keras._traced._state import State
 from dlnode.keras._traced._step import Backend, Step, Trace
 
 _LARGE_BYTES = 1 << 16  # a constant above this size becomes part of the state, so that the file stays small

@@ -16,11 +16,12 @@ from typing import Any
 import keras
 import numpy as np
 
+from dlnode._graph._state import Arrays
 from dlnode.keras._private import optimized_variables
 from dlnode.keras._traced import _lower, _private
 from dlnode.keras._traced._capture import Batch, Captured
 from dlnode.keras._traced._effects import restoring_generators
-from dlnode.keras._traced._state import Arrays, State
+from dlnode.keras._traced._state import State
 from dlnode.keras._traced._step import Backend, Logs
 
 GRADIENT = "gradient:"  # begins the name of a log that is a gradient; the variable's name follows

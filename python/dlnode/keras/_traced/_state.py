@@ -5,42 +5,17 @@ from __future__ import annotations
 import collections
 import contextlib
 from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
 import keras
 import numpy as np
 
 from dlnode._graph._functions import TYPES
+from dlnode._graph._state import Arrays, Entry
 from dlnode.keras._traced import _private
 from dlnode.keras._traced._step import Backend
 
-Arrays = dict[str, Any]  # by the names of the state
-
 _SEED_NAME = "seed_generator_state"
-
-
-class Held:
-    """A tensor of the state that no variable holds, such as a large constant. It has the interface of a variable."""
-
-    def __init__(self, name: str, array: Any) -> None:
-        self.name, self.array = name, array
-        self.shape, self.dtype = array.shape, array.dtype
-
-    def numpy(self) -> Any:
-        return self.array
-
-    def assign(self, array: Any) -> None:
-        self.array = array
-
-
-class Entry(NamedTuple):
-    name: str  # the role and a number, since Keras' names depend on what else the process has built
-    role: str  # "trainable", "weight", "optimizer", "seed" or "metric"
-    dtype: str  # in the file, where a float16 is a float32
-    shape: tuple[int, ...]
-    variable: Any  # a keras.Variable, tf.Variable or Held
-    label: str  # for messages
-    is_learning_rate: bool  # of the optimizer that `compile` has got
 
 
 class State:

@@ -8,14 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from dlnode.keras._table._network import Tensor
-from dlnode.keras._traced import Entry, State
-
-WEIGHT_ROLES = "trainable", "weight"
-
-
-def stored_name(entry: Entry) -> str:
-    return ("model/" if entry.role in WEIGHT_ROLES else "optimizer/state/") + entry.name.replace("/", "_")
+from dlnode._graph._state import Entry, decoded, encoded, stored_name
+from dlnode.keras._traced._state import State
+from dlnode.keras._variables import Tensor
 
 
 def stored_tensors(state: State, entries: Iterable[Entry]) -> dict[str, Tensor]:
@@ -29,16 +24,15 @@ def initial_tensors(state: State) -> dict[str, Tensor]:
     tensors = stored_tensors(state, state.entries)
     for name, tensor in tensors.items():
         if (entry := tensor.variable.entry).name in state.resets:
-            tensors[name] = Tensor(StoredVariable.encoded(entry, state.resets[entry.name]), tensor.shape)
+            tensors[name] = Tensor(encoded(entry, state.resets[entry.name]), tensor.shape)
     return tensors
 
 
 def initial_arrays(state: State) -> dict[str, Any]:
     """Return the initial tensors of a run as its program reads them, by the names of the variables."""
-    tensors = initial_tensors(state)
-    variables = (StoredVariable(state, entry) for entry in state.entries)
-    stored = ((v, tensors.get(stored_name(v.entry), Tensor(np.zeros(0, "float32"), (0,)))) for v in variables)
-    return {variable.entry.name: variable.decoded(np.asarray(tensor.variable)) for variable, tensor in stored}
+    stored = {name: np.asarray(tensor.variable) for name, tensor in initial_tensors(state).items()}
+    empty = np.zeros(0, "float32")
+    return {entry.name: decoded(entry, stored.get(stored_name(entry), empty)) for entry in state.entries}
 
 
 class StoredVariable:
@@ -50,18 +44,8 @@ class StoredVariable:
         size = math.prod(entry.shape) * np.dtype(entry.dtype).itemsize
         self.shape = (entry.shape or (1,)) if entry.dtype == "float32" else (size,)
 
-    @staticmethod
-    def encoded(entry: Entry, value: Any) -> Any:
-        """Return the stored form of a value of a variable."""
-        array = np.atleast_1d(np.ascontiguousarray(value, entry.dtype))
-        return array if entry.dtype == "float32" else array.ravel().view("uint8").astype("float32")
-
-    def decoded(self, stored: Any) -> Any:
-        array = stored if self.entry.dtype == "float32" else stored.astype("uint8").view(self.entry.dtype)
-        return array.reshape(self.entry.shape)
-
     def __array__(self, dtype: Any = None, copy: bool | None = None) -> Any:
-        return self.encoded(self.entry, self.entry.variable.numpy())
+        return encoded(self.entry, self.entry.variable.numpy())
 
     def assign(self, stored: Any) -> None:
-        self.state.assign_entry(self.entry, self.decoded(stored))
+        self.state.assign_entry(self.entry, decoded(self.entry, stored))

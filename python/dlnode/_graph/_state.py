@@ -1,0 +1,50 @@
+"""The variables of a tensor program, and the form that they have in checkpoints, where all tensors are float32."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+import numpy as np
+
+Arrays = dict[str, Any]  # by the names of the state
+
+WEIGHT_ROLES = "trainable", "weight"
+
+
+class Held:
+    """A tensor of the state that no variable holds, such as a large constant. It has the interface of a variable."""
+
+    def __init__(self, name: str, array: Any) -> None:
+        self.name, self.array = name, array
+        self.shape, self.dtype = array.shape, array.dtype
+
+    def numpy(self) -> Any:
+        return self.array
+
+    def assign(self, array: Any) -> None:
+        self.array = array
+
+
+class Entry(NamedTuple):
+    name: str  # the role and a number, since a framework's names depend on what else the process has built
+    role: str  # "trainable", "weight", "optimizer", "seed" or "metric"
+    dtype: str  # in the file, where a float16 is a float32
+    shape: tuple[int, ...]
+    variable: Any  # of the framework, or a Held
+    label: str  # for messages
+    is_learning_rate: bool  # whether the job gives it its value
+
+
+def stored_name(entry: Entry) -> str:
+    return ("model/" if entry.role in WEIGHT_ROLES else "optimizer/state/") + entry.name.replace("/", "_")
+
+
+def encoded(entry: Entry, value: Any) -> Any:
+    """Return the stored form of a value. A variable of another type than float32 has an element for each byte."""
+    array = np.atleast_1d(np.ascontiguousarray(value, entry.dtype))
+    return array if entry.dtype == "float32" else array.ravel().view("uint8").astype("float32")
+
+
+def decoded(entry: Entry, stored: Any) -> Any:
+    array = stored if entry.dtype == "float32" else stored.astype("uint8").view(entry.dtype)
+    return array.reshape(entry.shape)

@@ -1,0 +1,35 @@
+"""What all front ends share needs no framework."""
+
+from __future__ import annotations
+
+import ast
+import subprocess
+import sys
+from pathlib import Path
+
+import dlnode
+
+PACKAGE = Path(dlnode.__file__).parent
+FRAMEWORKS = "jax", "keras", "sklearn", "tensorflow", "torch"
+
+
+def imports(path: Path) -> set[str]:
+    """Return each part of the names that a module imports anywhere, also within functions."""
+    names = []
+    for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+        if isinstance(node, (ast.Import, ast.ImportFrom)):
+            names += [getattr(node, "module", None) or "", *(alias.name for alias in node.names)]
+    return {part for name in names for part in name.split(".")}
+
+
+def test_the_shared_packages_import_no_framework_and_no_front_end() -> None:
+    shared = [path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in FRAMEWORKS]
+    assert {"_data", "_graph", "_run"} <= {path.parent.name for path in shared}
+    assert {path: found for path in shared if (found := imports(path).intersection(FRAMEWORKS))} == {}
+
+
+def test_the_command_imports_no_library() -> None:
+    libraries = {"filelock", "numpy", "platformdirs", "safetensors", "yaml", "google.protobuf", *FRAMEWORKS}
+    script = "import sys, dlnode.__main__; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
+    assert libraries.isdisjoint(loaded)
