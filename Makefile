@@ -40,7 +40,7 @@ RACED ?= $(RACED_CORE) ./internal/tests/chaos ./cmd/dlnode ./cmd/dlnode/internal
 # STRESSED also has the packages whose tests have goroutines, processes or sockets.
 STRESSED ?= $(RACED) . ./allreduce/exact ./internal/tests/e2e ./examples ./nn ./internal/observe/metrics ./optim ./internal/tests/sim \
 	$(addprefix ./internal/,compute/kernel engine/locate format/advice launch/access launch/slurm) \
-	$(addprefix ./internal/,net/bucket/s3test net/iface net/secret node/inbox node/pull testutil/arch testutil/release)
+	$(addprefix ./internal/,net/bucket/s3test net/iface net/secret node/inbox node/pull testutil/arch)
 
 # The part of STRESSED in which nodes talk to each other.
 CLUSTER = . ./allreduce/rpc ./cluster ./internal/tests/e2e ./internal/launch/runner ./train \

@@ -13,6 +13,8 @@
 //   - [github.com/dlnode/dlnode/infer] loads a trained model, and predicts or generates text.
 //   - [github.com/dlnode/dlnode/tune/search] searches for hyperparameters.
 //
+// The names that the manual and the examples use stay in later releases. Other exported names may change.
+//
 // This learns exclusive or. Here and in the other packages, "..." stands for the handling of err:
 //
 //	data, err := dataset.FromSlices([][]float64{{0, 0}, {0, 1}, {1, 0}, {1, 1}}, []int{0, 1, 1, 0}, 2)

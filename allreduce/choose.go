@@ -19,10 +19,8 @@ const (
 	// costBits is the number of low bits of a Model that hold the six values.
 	costBits = 48
 	// The next byte is one more than the algorithm that the rank prefers. It is zero if the rank's header has not
-	// arrived yet, or if the rank runs a release that knows no preferences.
+	// arrived yet, or if the rank is no member of a Group.
 	preferenceShift = costBits
-	// favorsRing is the flag that the rank applies ringMargin. Ranks of earlier releases don't.
-	favorsRing Model = 1 << 62
 	// linked is the flag that all links of the rank are up.
 	linked Model = 1 << 63
 )
@@ -102,12 +100,9 @@ func (r *Reducer) SetModel(m Model) {
 	r.ownModel = r.ownModel&^costMask | m&costMask
 }
 
-// prefer makes this rank report its GroupConfig.Preferred, and favorsRing. It is called once, before the first op.
+// prefer makes this rank report its GroupConfig.Preferred. It is called once, before the first op.
 func (r *Reducer) prefer(a Algorithm) {
-	if a == Tree {
-		a = Ring
-	}
-	r.ownModel |= Model(a+1)<<preferenceShift | favorsRing
+	r.ownModel |= Model(a+1) << preferenceShift
 }
 
 // preferred returns the algorithm that follows from the preferences of all ranks: see GroupConfig.Preferred.
@@ -136,9 +131,9 @@ func (r *Reducer) Linked() { r.ownModel |= linked }
 // or else the cheapest one, by the Models that came with the headers of the last op. Until all links of all ranks are
 // up, the result is Ring, which needs links between neighbours only. All ranks get the same result.
 //
-// The members of a [Group] keep the Ring unless the cheapest algorithm is predicted to save a tenth of its time.
+// The ranks keep the Ring unless the cheapest algorithm is predicted to save a tenth of its time.
 func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
-	m, all := Model(0), linked|favorsRing
+	m, all := Model(0), linked
 	for _, o := range r.models {
 		m, all = slowest(m, o), all&o
 	}
@@ -146,14 +141,14 @@ func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
 		a = r.preferred()
 	}
 	switch {
-	case r.cfg.World > 3 && all&linked == 0 || a == Tree: // up to three ranks are all neighbours
+	case r.cfg.World > 3 && all&linked == 0: // up to three ranks are all neighbours
 		return Ring
 	case a != Auto:
 		return a
 	}
 	best := Choose(m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes)
 	predict := func(a Algorithm) uint64 { return cost(a, m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes) }
-	if ring := predict(Ring); all&favorsRing != 0 && ring-predict(best) < ring/ringMargin {
+	if ring := predict(Ring); ring-predict(best) < ring/ringMargin {
 		return Ring
 	}
 	return best
@@ -197,7 +192,7 @@ func WorkOf(a Algorithm, elements, world int, zones []int, segmentBytes int) (ne
 		far = Work{1, others * (1 + frames(8*n)), 8 * n * others}
 	case Direct:
 		far = Work{2, others * (1 + 2*frames(8*n/ranks)), 12 * n * others / ranks}
-	case Ring, Tree: // a chunk is sent by one rank after another
+	case Ring: // a chunk is sent by one rank after another
 		far = Work{2 * others, others * (1 + 2*frames(8*n/chunks)), 12 * n * others / chunks}
 	case Binomial:
 		depth := log2(ranks)

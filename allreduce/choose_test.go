@@ -79,8 +79,8 @@ func TestChoices(t *testing.T) {
 }
 
 func TestRanksAgreeOnWhatTheyPrefer(t *testing.T) {
-	const earlierRelease = numAlgorithms
-	const cheapest = Exchange // for this vector
+	const unheard = numAlgorithms // its preference has not arrived
+	const cheapest = Exchange     // for this vector
 	for _, c := range []struct {
 		preferred []Algorithm
 		want      Algorithm
@@ -90,17 +90,16 @@ func TestRanksAgreeOnWhatTheyPrefer(t *testing.T) {
 		{[]Algorithm{Binomial, Auto, Binomial, Auto}, Binomial},
 		{[]Algorithm{Exchange, Binomial, Exchange, Auto}, Ring},
 		{[]Algorithm{Ring, Exchange}, Ring},
-		{[]Algorithm{Tree, Auto}, Ring},
 		{[]Algorithm{TwoLevel, Exchange}, Ring}, // there is only one zone
 		{[]Algorithm{Binomial, Binomial}, Ring}, // it needs four ranks
 		{slices.Repeat([]Algorithm{Direct}, MaxMesh+1), Ring},
-		{[]Algorithm{Ring, Ring, earlierRelease}, cheapest},
+		{[]Algorithm{Ring, Ring, unheard}, cheapest},
 	} {
 		var ranks []*Reducer
 		var reported []Model
 		for rank, a := range c.preferred {
 			r := New(Config{Rank: rank, World: len(c.preferred)})
-			if a != earlierRelease {
+			if a != unheard {
 				r.prefer(a)
 			}
 			r.Linked()
@@ -124,15 +123,12 @@ func TestRanksKeepTheRingUnlessAnotherAlgorithmSavesATenth(t *testing.T) {
 	for _, c := range []struct {
 		roundTrip time.Duration
 		elements  int
-		earlier   int // the number of ranks of the release before the margin
 		want      Algorithm
 	}{
-		{200 * time.Microsecond, 1 << 20, 0, Ring},
-		{200 * time.Microsecond, 1 << 20, 1, Direct},
-		{200 * time.Microsecond, 1 << 20, world, Direct},
-		{200 * time.Microsecond, 1 << 10, 0, Direct},
-		{14 * time.Millisecond, 1 << 20, 0, Ring},   // Direct saves 9 %
-		{18 * time.Millisecond, 1 << 20, 0, Direct}, // 11 %
+		{200 * time.Microsecond, 1 << 20, Ring},
+		{200 * time.Microsecond, 1 << 10, Direct},
+		{14 * time.Millisecond, 1 << 20, Ring},   // Direct saves 9 %
+		{18 * time.Millisecond, 1 << 20, Direct}, // 11 %
 	} {
 		var ranks []*Reducer
 		var reported []Model
@@ -141,9 +137,6 @@ func TestRanksKeepTheRingUnlessAnotherAlgorithmSavesATenth(t *testing.T) {
 			r.prefer(Auto)
 			r.Linked()
 			r.SetModel(link(c.roundTrip))
-			if rank < c.earlier {
-				r.ownModel &^= favorsRing
-			}
 			ranks, reported = append(ranks, r), append(reported, r.ownModel)
 		}
 		for rank, r := range ranks {
@@ -152,16 +145,6 @@ func TestRanksKeepTheRingUnlessAnotherAlgorithmSavesATenth(t *testing.T) {
 				t.Errorf("%+v: rank %d chooses %v", c, rank, got)
 			}
 		}
-	}
-}
-
-// Programs written for the first release may still request a Tree.
-func TestTreeStandsForRing(t *testing.T) {
-	if got := three(t, Tree, true).Algorithm(); got != Ring {
-		t.Errorf("%v", got)
-	}
-	if got := NewSchedule(Tree, 0, 3, nil).Algorithm; got != Ring {
-		t.Errorf("schedule: %v", got)
 	}
 }
 

@@ -182,7 +182,7 @@ func (r *Reducer) check(op Op) {
 		panic(fmt.Sprintf("allreduce: op %d: Finish is missing", op.Seq))
 	case op.Align > 1 && (finishBlock%op.Align != 0 || r.cfg.SegmentBytes/8%op.Align != 0):
 		panic(fmt.Sprintf("allreduce: op %d: segments of %d bytes can't be aligned to %d elements", op.Seq, r.cfg.SegmentBytes, op.Align))
-	case op.Algorithm != Auto && op.Algorithm != Tree && !slices.Contains(r.allowed, op.Algorithm):
+	case op.Algorithm != Auto && !slices.Contains(r.allowed, op.Algorithm):
 		panic(fmt.Sprintf("allreduce: op %d: %v is not possible in a world of %d", op.Seq, op.Algorithm, r.cfg.World))
 	}
 }

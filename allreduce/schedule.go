@@ -14,7 +14,7 @@ const (
 	Auto     Algorithm = iota // the cheapest by the Model
 	Ring                      // each chunk passes all ranks in turn, twice
 	Direct                    // each chunk's summands go straight to its owner, which sends the result to all
-	_                         // Tree
+	_                         // unused; the orders that hosts have stored name an algorithm by its number
 	TwoLevel                  // within each zone, between zones, and back
 	Exchange                  // every rank sends its whole vector to every other one
 	Binomial                  // each chunk goes up and down a binomial tree, over links that span powers of two
@@ -22,20 +22,24 @@ const (
 	numAlgorithms
 )
 
-var algorithmNames = [...]string{"auto", "ring", "direct", "tree", "two-level", "exchange", "binomial"}
+var algorithmNames = map[Algorithm]string{
+	Auto: "auto", Ring: "ring", Direct: "direct", TwoLevel: "two-level", Exchange: "exchange", Binomial: "binomial",
+}
 
 // String returns the algorithm's name in lower case.
 func (a Algorithm) String() string {
-	if int(a) < len(algorithmNames) {
-		return algorithmNames[a]
+	if name, ok := algorithmNames[a]; ok {
+		return name
 	}
 	return fmt.Sprintf("algorithm %d", uint8(a))
 }
 
-// ParseAlgorithm returns the algorithm whose [Algorithm.String] is name. It rejects the deprecated Tree.
+// ParseAlgorithm returns the algorithm whose [Algorithm.String] is name.
 func ParseAlgorithm(name string) (Algorithm, error) {
-	if i := slices.Index(algorithmNames[:], name); i >= 0 && Algorithm(i) != Tree {
-		return Algorithm(i), nil
+	for a := range numAlgorithms {
+		if known, ok := algorithmNames[a]; ok && known == name {
+			return a, nil
+		}
 	}
 	return Auto, fmt.Errorf("%q is not allowed (want auto, ring, direct, exchange, binomial or two-level)", name)
 }
@@ -83,9 +87,6 @@ type Place struct {
 // NewSchedule returns the schedule of one rank. zones is used by TwoLevel only. It panics if a is not one of
 // Algorithms.
 func NewSchedule(a Algorithm, rank, world int, zones []int) Schedule {
-	if a == Tree {
-		a = Ring
-	}
 	if !slices.Contains(Algorithms(world, zones), a) {
 		panic(fmt.Sprintf("allreduce: %v is not possible in a world of %d", a, world))
 	}

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Protocol is the version of the protocol between nodes. It increases with every incompatible change; release d352bc2 has
-// version 1. Nodes with different versions reject each other.
-const Protocol = 5
+// Protocol is the version of the protocol between nodes. It increases with every change of what nodes send each other.
+// Nodes with different versions reject each other.
+const Protocol = 6
 
 // labelPrefix keeps other users of memberlist on the same port out.
 const labelPrefix = "dlnode/"

@@ -20,6 +20,7 @@ func TestBothNodesSayWhichReleaseIsOlder(t *testing.T) {
 	}{
 		{"dlnode/", "the peer runs an older release of dlnode than this node"}, // the first release
 		{"dlnode/red", "the peer runs an older release"},
+		{fmt.Sprintf("dlnode/%d/", Protocol-1), "the peer runs an older release"},
 		{fmt.Sprintf("dlnode/%d/", Protocol+1), "the peer runs a newer release"},
 		{wireLabel("blue"), "another run or cluster"},
 		{"consul", "the peer is not dlnode"},

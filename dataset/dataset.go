@@ -39,7 +39,6 @@
 //	columns.go, language.go               the preprocessing of tables and of language models
 //	rows.go, row_encoder.go, prompts.go   raw input for inference
 //	evaluation.go                         labeled data that a model was not trained on
-//	deprecated.go                         the names of earlier releases
 package dataset
 
 import (

@@ -326,9 +326,6 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 	if c.InPlace {
 		return c.openTable(ctx, env, nil)
 	}
-	if err := c.RowRoles.supported(env, len(c.Texts) > 0); err != nil {
-		return nil, nil, err
-	}
 	if (tabular.UsesQuantiles(c.Normalize) || len(c.NonNegative) > 0) && numerics.NoColumnRanges.In(env.Numerics) {
 		const text = "normalize: robust or asinh, and non_negative, are not supported by runs with numerics: %d " +
 			"(start a new run)"
@@ -348,6 +345,9 @@ func (c *CSV) open(ctx context.Context, env Env) (train, test Dataset, err error
 		if len(c.IDs)+len(c.IDLists) > 0 {
 			const text = "ids: ID columns are not supported by runs with numerics: %d (start a new run)"
 			return nil, nil, fmt.Errorf(text, env.Numerics)
+		}
+		if err := c.RowRoles.rejectInOldReader(env, len(c.Texts) > 0); err != nil {
+			return nil, nil, err
 		}
 		return decodeRecords(ctx, env, c, nil, c.fillNumerics2)
 	}

@@ -215,9 +215,6 @@ const PictureHead = picture.HeadBytes
 // IsPicture reports whether a file starts like an image, in a supported format or not.
 func IsPicture(head []byte) bool { return picture.Look("", head).Name != "" }
 
-// PictureExtensions returns the extensions of the supported image formats, in lower case.
-func PictureExtensions() []string { return picture.Extensions() }
-
 // Ignored reports whether a file is skipped because it is hidden or is a system file, such as a thumbnail cache. Numerics version
 // 2 skips only hidden files.
 func Ignored(name string, version int) bool {

@@ -87,8 +87,10 @@ func (t *TextCSV) Validate() error {
 }
 
 func (t *TextCSV) open(ctx context.Context, env Env) (train, test Dataset, err error) {
-	if err := t.RowRoles.supported(env, false); err != nil {
-		return nil, nil, err
+	if numerics.TextLabelsAreClasses.In(env.Numerics) {
+		if err := t.RowRoles.rejectInOldReader(env, false); err != nil {
+			return nil, nil, err
+		}
 	}
 	own := *t
 	if own.Options, err = withTokenizer(env, t.Options); err != nil {

@@ -54,7 +54,7 @@ func TestDifferencesInPreprocessingAreListed(t *testing.T) {
 }
 
 // Whatever a checkpoint brings along, it is rejected, or can be used.
-func FuzzDecodeMeaning(f *testing.F) {
+func FuzzDecodePreprocessing(f *testing.F) {
 	image := asPNG(f, 3, 2, "010203")
 	f.Add([]byte(`{"input":[2,3,3],"class_names":["a","b"],"preprocess":{"image":{"height":2,"width":3,"color":"rgb","filter":"bicubic"}}}`))
 	f.Add([]byte(`{"input":[4],"preprocess":{"text":{"num_words":9,"lower":true,"filters":".","split":" ","oov_token":"?","maxlen":4,"padding":"post","truncating":"pre","words":["?","a"]}}}`))

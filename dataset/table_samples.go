@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -41,9 +40,10 @@ func (r RowRoles) addTo(f *trait.Fields) {
 	f.Add("sample_weight", r.SampleWeight, "weights each row in the loss and in the scores")
 }
 
-// supported returns an error if a role or a text column is used with a numerics version that lacks them.
-func (r RowRoles) supported(env Env, texts bool) error {
-	if numerics.NoRowRoles.In(env.Numerics) && (texts || r != RowRoles{}) {
+// rejectInOldReader returns an error if a role or a text column is given. The readers of old numerics versions call it,
+// since they would ignore both.
+func (r RowRoles) rejectInOldReader(env Env, texts bool) error {
+	if texts || r != (RowRoles{}) {
 		return fmt.Errorf("texts, split_by_time, split_by_group, sample_weight and multi_label are not supported by runs with numerics: %d (start a new run)", env.Numerics)
 	}
 	return nil

@@ -53,6 +53,46 @@ func TestProgramsInTheDocsPrintWhatTheDocsShow(t *testing.T) {
 	}
 }
 
+// goBlock matches a block of Go code in a page.
+var goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
+
+// fragmentProgram declares what the fragments of use-from-go.md take for granted.
+const fragmentProgram = `package fragments
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/job"
+	"github.com/dlnode/dlnode/observe/tensorboard"
+	"github.com/dlnode/dlnode/train"
+)
+
+func run(ctx context.Context, j *job.Job, cfg train.Config, secret []byte) error {
+%s
+	return err
+}
+`
+
+func TestFragmentsInTheDocsCompile(t *testing.T) {
+	longtest.Only(t)
+	var fragments string
+	for _, block := range goBlock.FindAllStringSubmatch(read(t, "../docs/guides/use-from-go.md"), -1) {
+		if !strings.HasPrefix(block[1], "package ") {
+			fragments += block[1]
+		}
+	}
+	source := filepath.Join(t.TempDir(), "fragments.go")
+	if err := os.WriteFile(source, fmt.Appendf(nil, fragmentProgram, fragments), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("go", "build", source).CombinedOutput(); err != nil {
+		t.Errorf("go build: %v\n%s", err, out)
+	}
+}
+
 var (
 	code     = regexp.MustCompile("(?s)```.*?```|`[^`\n]*`")
 	link     = regexp.MustCompile(`\]\(([^)\s]+)\)`)

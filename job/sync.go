@@ -1,7 +1,6 @@
 package job
 
 import (
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -21,9 +20,6 @@ type Sync struct {
 
 // maxLocalSteps is the largest Sync.LocalSteps. It bounds the number of samples whose losses are summed exactly.
 const maxLocalSteps = 1000
-
-// syncSince is the first numerics version with Sync.
-const syncSince = numerics.V4
 
 func (s *Sync) setDefaults() { s.LocalSteps = 1 }
 
@@ -54,7 +50,6 @@ func (c *checker) sync(j *Job) {
 	if s == nil {
 		return
 	}
-	c.check("", field.Check(!numerics.NoSync.In(j.Numerics), "numerics", j.Numerics, "%d or later with sync", syncSince))
 	c.check("sync", field.Between("local_steps", s.LocalSteps, 1, maxLocalSteps))
 	if o := j.Optimizer; o != nil && s.LocalSteps > 1 {
 		c.check("sync", field.Check(o.Kind() == "adam" || o.Kind() == "adamw", "local_steps", s.LocalSteps,

@@ -16,7 +16,6 @@ func TestMistakesInSync(t *testing.T) {
 		"sync: {virtual_workers: 3}":                                 "a divisor of 4, the number of microbatches of a step; or batch: {global: 132, microbatch: 22}",
 		"sync: {virtual_workers: 8}\nbatch: {microbatch: 32}":        "or batch: {global: 128, microbatch: 16}",
 		"sync: {virtual_workers: 4, local_step: 2}":                  "did you mean local_steps?",
-		"sync: {virtual_workers: 4}\nnumerics: 3":                    "want 4 or later with sync",
 	} {
 		if _, err := Parse("job.yaml", []byte(pretrained+text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)

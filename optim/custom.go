@@ -44,6 +44,3 @@ func (r customRule) update(s span, params, grads []float32, slots [][]float32, r
 	}
 	r.Update(s.of(params), s.of(grads), parts, rate, step)
 }
-
-// overwritesGrad reports that an update may overwrite the gradient.
-func (customRule) overwritesGrad() bool { return true }

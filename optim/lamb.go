@@ -68,8 +68,6 @@ func (r *lamb) update(s span, params, grads []float32, slots [][]float32, rate f
 // whole implements perTensor: the norms are those of whole tensors.
 func (r *lamb) whole() {}
 
-func (r *lamb) overwritesGrad() bool { return true }
-
 // tensor updates one tensor, and overwrites the gradient with u.
 func (r *lamb) tensor(p, g, m, v []float32, rate float64, c1, c2, decay float32) {
 	rest1, rest2 := 1-r.beta1, 1-r.beta2

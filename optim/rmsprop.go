@@ -66,9 +66,6 @@ type rmsprop struct {
 
 func (r *rmsprop) slots() []string { return r.names }
 
-// overwritesGrad implements gradOverwriter: with momentum, d overwrites the gradient.
-func (r *rmsprop) overwritesGrad() bool { return r.momentum != 0 }
-
 func (r *rmsprop) update(s span, params, grads []float32, slots [][]float32, rate float64, _ uint64) {
 	shrink(s, params, rate, r.decay)
 	lr, p, g, v := float32(rate), s.of(params), s.of(grads), s.of(slots[0])

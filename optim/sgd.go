@@ -63,8 +63,6 @@ type sgd struct {
 
 func (r *sgd) slots() []string { return r.names }
 
-func (r *sgd) overwritesGrad() bool { return r.keras && r.nesterov }
-
 func (r *sgd) update(s span, params, grads []float32, slots [][]float32, rate float64, _ uint64) {
 	shrink(s, params, rate, r.decay)
 	lr, p, g := float32(rate), s.of(params), s.of(grads)

@@ -111,15 +111,6 @@ type Config struct {
 	// late or was offline, are copied from the journals of other nodes.
 	AllLosses bool
 
-	// Deprecated: Past is internal to the observers of this module. For TensorBoard, use tensorboard.Writer.Attach.
-	Past *Past
-	// Deprecated: Flip injects a fault, for dlnode's own tests.
-	Flip *Flip
-	// Deprecated: Even splits microbatches evenly regardless of speed, for dlnode's own benchmarks.
-	Even bool
-	// Deprecated: Locked says that the caller has locked Dir, which only the dlnode command can do.
-	Locked bool
-
 	//lint:ignore U1000 package bridge calls the promoted methods
 	hidden[startup.Private] // settings that only dlnode's own packages use; callers can ignore this field
 }
@@ -140,7 +131,6 @@ func (c Config) node(known *tasks) startup.Config {
 				NoStandby:    c.NoStandby,
 				Stay:         c.Stay,
 			},
-			Faults:        agent.Faults{Flip: c.Flip, Even: c.Even},
 			Task:          known.engine(c.Task),
 			Gossip:        c.Gossip,
 			GRPC:          c.GRPC,
@@ -148,10 +138,8 @@ func (c Config) node(known *tasks) startup.Config {
 			TLS:           c.TLS,
 			Dir:           c.Dir,
 			Checkpoints:   c.Checkpoints,
-			Locked:        c.Locked,
 			Mirror:        c.Mirror,
 			HTTP:          c.HTTP,
-			Past:          c.Past,
 			Log:           c.Log,
 		},
 		Loader:        run.Loader{Env: c.Data},

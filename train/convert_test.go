@@ -37,9 +37,6 @@ func TestInternalErrorsBecomePublicOnes(t *testing.T) {
 	if publicError(nil) != nil || publicError(context.Canceled) != context.Canceled {
 		t.Error("other errors have changed")
 	}
-	if !Returns(&ExpelledError{}, 0) {
-		t.Error("Returns doesn't recognize the public error")
-	}
 }
 
 func TestTheConversionOfAConfigDropsNoField(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 )
 
 // go doc shows neither the fields nor the methods of an alias, and users can't look up an internal package.
-func TestAnAliasIsPublicOrDeprecated(t *testing.T) {
+func TestNoAliasNamesAnInternalType(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -30,20 +30,14 @@ func TestAnAliasIsPublicOrDeprecated(t *testing.T) {
 				internal[filepath.Base(path)] = strings.Contains(path, "/internal/")
 			}
 		}
-		var group *ast.GenDecl
 		ast.Inspect(file, func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.GenDecl:
-				group = n
-			case *ast.TypeSpec:
-				if !n.Assign.IsValid() || !n.Name.IsExported() {
-					break
-				}
-				aliases++
-				target, ok := n.Type.(*ast.SelectorExpr)
-				if public := ok && !internal[target.X.(*ast.Ident).Name]; !public && !strings.Contains(group.Doc.Text()+n.Doc.Text(), "Deprecated: ") {
-					t.Errorf("%s: %s must be a real type, an alias for a type of a public package, or deprecated", name, n.Name)
-				}
+			spec, ok := n.(*ast.TypeSpec)
+			if !ok || !spec.Assign.IsValid() || !spec.Name.IsExported() {
+				return true
+			}
+			aliases++
+			if target, ok := spec.Type.(*ast.SelectorExpr); !ok || internal[target.X.(*ast.Ident).Name] {
+				t.Errorf("%s: %s must be a real type, or an alias for a type of a public package", name, spec.Name)
 			}
 			return true
 		})

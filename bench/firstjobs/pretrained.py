@@ -132,7 +132,7 @@ def dlnode(kind: Kind, train: pd.DataFrame, test: pd.DataFrame, work: pathlib.Pa
     before = os.times()
     run("train", "samples.csv", "--from", kind.model, "--threads", "1", "--dir", "run")
     seconds = sum(os.times()[2:4]) - sum(before[2:4])
-    predicted = [json.loads(line)["name"] for line in run("predict", "--format", "json", "run", "unseen.csv").splitlines()]
+    predicted = [json.loads(line)["name"] for line in run("predict", "--json", "run", "unseen.csv").splitlines()]
     for large in ("run", "cache"):
         shutil.rmtree(work / large)
     method = "LoRA" if re.search("^lora:", (work / "samples.yaml").read_text(), re.MULTILINE) else "head"

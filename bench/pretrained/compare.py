@@ -100,7 +100,7 @@ def run_dlnode(program, folder, threads):
     subprocess.run([program, "launch", "-n", "1", "--threads", str(threads), "--dir", "run", "job.yaml"], cwd=folder, check=True,
                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env={**os.environ, "DLNODE_DATA": cache})
     took = time.monotonic() - started
-    out = subprocess.run([program, "eval", "--json", "--data", "validation", "--job", "job.yaml", "run"], cwd=folder, check=True, stdout=subprocess.PIPE, text=True)
+    out = subprocess.run([program, "eval", "--json", "--split", "validation", "--job", "job.yaml", "run"], cwd=folder, check=True, stdout=subprocess.PIPE, text=True)
     scores = json.loads(out.stdout)
     accuracy = next(v["value"] for v in scores["values"] if v["name"] == "accuracy")
     return took, round((1 - accuracy) * held_out(folder))

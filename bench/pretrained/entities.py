@@ -71,7 +71,7 @@ class Bench:
         return done.stdout
 
     def entities(self, model: pathlib.Path, texts: list[str]) -> list[list[dict[str, Any]]]:
-        lines = self.dlnode("predict", model, "-", "--as", "lines", "--format", "json", stdin="\n".join(texts))
+        lines = self.dlnode("predict", model, "-", "--as", "lines", "--json", stdin="\n".join(texts))
         return [json.loads(line)["entities"] for line in lines.splitlines()]
 
     def step(self, family: str) -> None:

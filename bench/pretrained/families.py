@@ -38,7 +38,7 @@ class Bench:
 
     def predict(self, model, *args):
         """Returns the outputs of a model or a run, one row per sample."""
-        return np.array([json.loads(line)["output"] for line in self.dlnode("predict", "--format", "json", model, *args).splitlines()])
+        return np.array([json.loads(line)["output"] for line in self.dlnode("predict", "--json", model, *args).splitlines()])
 
     def train(self, job):
         """Trains a job, given as a dictionary, and returns the run's directory."""

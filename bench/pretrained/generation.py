@@ -91,7 +91,7 @@ class Bench:
     def dlnode(self) -> Result:
         file = self.work / "prompts.jsonl"
         file.write_text("".join(json.dumps({"messages": p}) + "\n" for p in self.prompts))
-        seconds, lines = self.run(self.args.dlnode, "predict", self.args.model, file, "--format", "json", "--max-tokens", self.args.max_tokens)
+        seconds, lines = self.run(self.args.dlnode, "predict", self.args.model, file, "--json", "--max-tokens", self.args.max_tokens)
         return seconds, [json.loads(line)["text"] for line in lines]
 
     def old(self) -> Result:

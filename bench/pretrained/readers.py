@@ -89,7 +89,7 @@ def prepare(dlnode: str) -> dict[str, Any]:
     def lines(*args: object) -> list[Any]:
         return [json.loads(line) for line in run(dlnode, *args).splitlines()]
 
-    as_json = ("--format", "json")
+    as_json = ("--json",)
     prompt = "<|im_start|>system\n{}<|im_end|>\n<|im_start|>user\n{}<|im_end|>\n<|im_start|>assistant\n"
     return {
         "ids": [ids("chat", prompt.format(SYSTEM, q)) for q in QUESTIONS],

@@ -36,7 +36,7 @@ type Fact struct {
 	Speed       float32  // samples per second, 0 if unknown
 	Zone        string   // nodes of one zone are neighbours in the ring
 	Leaving     bool     // it is about to exit
-	Failure     string   `json:",omitempty"` // the error that makes it leave, cut to 119 bytes; "" if there is none
+	Failure     string   `json:",omitempty"` // the error that makes it leave, cut to 120 bytes; "" if there is none
 	Finished    bool     // it has the final state, and serves it to other nodes
 	Founder     bool     `json:",omitempty"` // it was not told to join any node, so it starts a run
 	Following   bool     `json:",omitempty"` // it is a learner: it copies the state, and joins later
@@ -84,14 +84,11 @@ func (f Fact) Node() Node { return Node{f.ID, f.Incarnation} }
 // MaxFactBytes is the size that gossip allows for one node's fact.
 const MaxFactBytes = 512
 
-const factVersion = 3
+const factVersion = 4
 
-// A node that has failed enters no further view, so its encoded fact has the failure in place of the zone, after
-// failureMark. Older releases reject a fact with a further field, but accept this one.
-const (
-	failureMark     = "\x00"
-	maxFailureBytes = maxNameBytes - len(failureMark)
-)
+// maxFailureBytes is the room of the zone, which the encoded fact of a failed node omits. Such a node enters no further
+// view, and gossip has no room for both.
+const maxFailureBytes = maxNameBytes
 
 // WithFailure returns the fact with which a node leaves because of an error.
 func (f Fact) WithFailure(message string) Fact {
@@ -117,11 +114,11 @@ func (f Fact) Append(dst []byte) []byte {
 	dst = append(dst, factVersion, flags)
 	dst = appendString(dst, f.ID)
 	dst = appendString(dst, f.Addr)
-	if f.Leaving && f.Failure != "" {
-		dst = appendString(dst, failureMark+f.Failure)
-	} else {
-		dst = appendString(dst, f.Zone)
+	if f.Failure != "" {
+		f.Zone = "" // see maxFailureBytes
 	}
+	dst = appendString(dst, f.Zone)
+	dst = appendString(dst, f.Failure)
 	dst = append(dst, f.Trajectory[:]...)
 	dst = appendUint64(dst, f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step)
 	dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(f.Speed))
@@ -148,10 +145,7 @@ func ParseFact(b []byte) (Fact, error) {
 	r := reader{b: b[2:]}
 	f := Fact{Leaving: b[1]&1 != 0, Finished: b[1]&2 != 0, Following: b[1]&4 != 0, MayStandBy: b[1]&8 != 0, Standby: b[1]&16 != 0, Stopped: b[1]&32 != 0, Scores: b[1]&64 != 0}
 	f.Founder = b[1]&128 != 0
-	f.ID, f.Addr, f.Zone, f.Trajectory = r.text(), r.text(), r.text(), r.hash()
-	if failure, marked := strings.CutPrefix(f.Zone, failureMark); marked && f.Leaving && failure != "" {
-		f.Zone, f.Failure = "", failure
-	}
+	f.ID, f.Addr, f.Zone, f.Failure, f.Trajectory = r.text(), r.text(), r.text(), r.text(), r.hash()
 	f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step = r.fixed(), r.fixed(), r.fixed(), r.fixed(), r.fixed()
 	f.Speed = r.float()
 	if b := r.take(2); b != nil {

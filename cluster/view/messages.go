@@ -46,7 +46,7 @@ type Hold struct{ View Name }
 type Ack struct {
 	View       Name
 	Generation uint64
-	Stand      // a StateVersion
+	StateVersion
 }
 
 // Refuse reports that the sender knows a newer view, or that a view is not proposed any more.
@@ -62,8 +62,8 @@ type Start struct {
 	View       Name
 	Transition uint64 // version to start from
 	Digest     [32]byte
-	Donors     []int  // ranks of the members that have it, ascending
-	Recall     Recall // the last rollback that any member knows of; the state is valid after it
+	Donors     []int    // ranks of the members that have it, ascending
+	Recall     Rollback // the last rollback that any member knows of; the state is valid after it
 }
 
 // Stop ends the run on every member of a view: their states differ and no majority shows which are right.
@@ -110,7 +110,7 @@ type startOnWire struct {
 	Transition uint64
 	Digest     [32]byte
 	Donors     [][2]int
-	Recall     Recall `json:",omitzero"`
+	Recall     Rollback `json:",omitzero"`
 }
 
 // MarshalJSON writes a startOnWire.

@@ -53,17 +53,16 @@ func TestAFactSurvivesItsEncodingAndFitsIntoGossip(t *testing.T) {
 	})
 }
 
-// A release that knows no Failure reads the same bytes as a fact with a zone.
-func TestAFailureKeepsItsCauseAndTheEncodingOfOlderReleases(t *testing.T) {
+func TestAFailureKeepsItsCauseAndFitsIntoGossip(t *testing.T) {
 	failure := cutFailure("read " + strings.Repeat("/é", 100) + ": input/output error")
 	isCut := strings.HasPrefix(failure, "...") && strings.HasSuffix(failure, "é: input/output error")
 	if !isCut || !utf8.ValidString(failure) {
 		t.Errorf("the failure is cut to %q", failure)
 	}
-	failed := Fact{ID: "a", Zone: "rack", Leaving: true, Failure: failure}
-	older := Fact{ID: "a", Zone: failureMark + failure, Leaving: true}
-	if err := older.check(); err != nil || !slices.Equal(failed.Append(nil), older.Append(nil)) {
-		t.Errorf("an older release cannot read %q: %v", failed.Append(nil), err)
+	longest := strings.Repeat("x", maxNameBytes)
+	encoded := Fact{ID: longest, Addr: longest, Zone: longest, Standby: true}.WithFailure(failure).Append(nil)
+	if got, err := ParseFact(encoded); err != nil || got.Failure != failure || len(encoded) > MaxFactBytes {
+		t.Errorf("%d bytes are read as %+v, %v", len(encoded), got, err)
 	}
 }
 
@@ -220,9 +219,9 @@ func TestMessagesSurviveTheirEncoding(t *testing.T) {
 	v := &View{Generation: 3, Proposer: Node{"a", 1}, Members: []Member{{ID: "a", Incarnation: 1, Entry: 1}}}
 	for _, m := range []Msg{
 		{Hello: &Hello{}}, {Hello: &Hello{v.Name(), Node{"b", 2}}}, {Propose: v}, {Change: reminder(v)}, {Ask: &Ask{v.Name()}},
-		{Propose: crowded(300)}, {Change: changeOf(crowded(300), crowded(200))}, {Start: &Start{v.Name(), 9, [32]byte{1}, []int{0, 1, 2, 5, 7, 8}, Recall{3, 8}}},
-		{Hold: &Hold{v.Name()}}, {Ack: &Ack{v.Name(), 3, StateVersion{9, 3, [32]byte{1}, 6, Recall{2, 4}}}},
-		{Refuse: &Refuse{v.Name(), 4, true, "no"}}, {Start: &Start{v.Name(), 9, [32]byte{1}, []int{0}, Recall{}}}, {Stop: &Stop{v.Name(), "x"}}, {Expel: &Expel{7, "odd", true}},
+		{Propose: crowded(300)}, {Change: changeOf(crowded(300), crowded(200))}, {Start: &Start{v.Name(), 9, [32]byte{1}, []int{0, 1, 2, 5, 7, 8}, Rollback{3, 8}}},
+		{Hold: &Hold{v.Name()}}, {Ack: &Ack{v.Name(), 3, StateVersion{9, 3, [32]byte{1}, 6, Rollback{2, 4}}}},
+		{Refuse: &Refuse{v.Name(), 4, true, "no"}}, {Start: &Start{v.Name(), 9, [32]byte{1}, []int{0}, Rollback{}}}, {Stop: &Stop{v.Name(), "x"}}, {Expel: &Expel{7, "odd", true}},
 	} {
 		m.From = Fact{ID: "a", Incarnation: 1 << 63, Trajectory: [32]byte{31: 1}}
 		got, err := DecodeMsg(m.Encode())

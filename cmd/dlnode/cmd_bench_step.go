@@ -50,7 +50,6 @@ func newBenchStepCommand(m *Main) *cobra.Command {
 	fl.IntVar(&cmd.threads, "threads", 0, threadsUsage)
 	fl.BoolVar(&cmd.pin, "pin", true, pinUsage)
 	fl.Uint64Var(&cmd.warm, "warmup", 20, "`number` of warmup steps, which are not measured")
-	alias(fl, "warmup", "warm")
 	fl.DurationVar(&cmd.time, "time", 5*time.Second, "how long to measure each number of nodes; at least one step")
 	fl.IntVar(&cmd.rounds, "rounds", 1, "`number` of repetitions; the median is printed")
 	fl.StringVar(&cmd.json, "json", "", jsonFileUsage)

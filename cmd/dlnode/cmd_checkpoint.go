@@ -188,7 +188,6 @@ func newCheckpointPullCommand(m *Main) *cobra.Command {
 		RunE: untilCtrlC(cmd.run),
 	}
 	c.Flags().StringVar(&cmd.from, "addr", "", "`host:port` of a node's gRPC server, which it logs at startup")
-	alias(c.Flags(), "addr", "from")
 	m.addAccessFlags(c, &cmd.access)
 	return c
 }

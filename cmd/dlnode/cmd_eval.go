@@ -56,8 +56,6 @@ func newEvalCommand(m *Main) *cobra.Command {
 		"with sample weights; or else all)")
 	fl.StringVar(&cmd.answersFile, "answers", "", "write the scored records with their expected and given answers to this new .csv or .jsonl `file`")
 	fl.StringVar(&cmd.plotDir, "plots", "", "save plots of the confusion matrix and of the worst misclassified images in this `directory`")
-	alias(fl, "split", "data")
-	alias(fl, "plots", "pictures")
 	fl.BoolVar(&cmd.json, "json", false, "print a JSON object")
 	return withThreads(c)
 }

@@ -63,8 +63,6 @@ const repetitionHelp = "`factor` that lowers the logits of tokens in the prompt 
 
 func (cmd *generateCommand) check() error {
 	switch err := inference.Sampling(cmd.sampling).Validate(); {
-	case cmd.format != "text" && cmd.format != "json":
-		return usage("--format: %q is not allowed (want text or json)", cmd.format)
 	case err != nil:
 		return usage("%v", strings.ReplaceAll(err.Error(), "_", "-"))
 	case cmd.sampling.TopP == 0: // other frameworks treat 0 as greedy decoding, but Sampling treats it as no limit

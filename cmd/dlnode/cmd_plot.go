@@ -29,7 +29,6 @@ func newPlotCommand(m *Main) *cobra.Command {
 	}
 	c.Flags().StringVarP(&out, "output", "o", "", "`file` to write, with the extension .svg or .png, "+
 		"or without one for both (default curves in RUN, or in the working directory for several runs)")
-	alias(c.Flags(), "output", "out")
 	return c
 }
 

@@ -79,8 +79,6 @@ func newPredictCommand(m *Main) *cobra.Command {
 	fl.StringVar(&cmd.Column, "column", "", "`name` of the text or prompt column in tables (default: that of the job, or else text)")
 	fl.StringSliceVar(&cmd.pair, "pair", nil, "two comma-separated text `columns` that a published model reads as a pair, such as query,passage")
 	fl.StringVar(&cmd.ImageDir, "image-dir", "", "base `directory` of image paths in tables (default: the table's directory, or the one in the job)")
-	alias(fl, "top-k", "top")
-	alias(fl, "image-dir", "directory")
 	fl.StringVar(&cmd.Decimal, "decimal", "auto", "decimal `separator` in tables: point, comma, or auto to detect it")
 	addDateOrderFlag(c, &cmd.DateOrder)
 	fl.IntVar(&cmd.Sampling.MaxTokens, "max-tokens", 256, "maximum `number` of tokens in a language model's answer")
@@ -116,7 +114,6 @@ func (cmd *predictCommand) check(inputs []string) error {
 func (cmd *predictCommand) checkValues() error {
 	return invalid(
 		checkThreshold(cmd.Threshold, cmd.given("threshold")),
-		field.OneOf("--format", cmd.format, "table", "csv", "json"),
 		field.Check(len(cmd.pair) == 0 || len(cmd.pair) == 2, "--pair", cmd.pair, "two columns"),
 		field.AtLeast("--max-tokens", cmd.Sampling.MaxTokens, 1),
 		inference.CheckPenalty("--repetition-penalty", cmd.Sampling.RepetitionPenalty),

@@ -43,7 +43,6 @@ func newTokenizerTrainCommand(m *Main) *cobra.Command {
 	c.Flags().BoolVar(&cased, "cased", false, "wordpiece: preserve case and accents")
 	addEncodingFlag(c, &encoding)
 	c.Flags().StringVarP(&out, "output", "o", "tokenizer.json", "`file` to write")
-	alias(c.Flags(), "output", "out")
 	return c
 }
 

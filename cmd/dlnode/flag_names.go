@@ -11,54 +11,20 @@ import (
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
-// olderKey is the annotation of a flag with the names that earlier releases had for it. These names keep working.
-// Neither completion nor suggestions offer them, and the help only says what replaces them.
-const olderKey = "older"
-
-// alias keeps old working as another name of a flag.
-func alias(fl *pflag.FlagSet, name, old string) {
-	fl.Lookup(name).Annotations = map[string][]string{olderKey: {old}}
-	next := fl.GetNormalizeFunc()
-	fl.SetNormalizeFunc(func(fl *pflag.FlagSet, given string) pflag.NormalizedName {
-		if given == old {
-			given = name
-		}
-		return next(fl, given)
-	})
-}
-
-// olderSpellings returns the entries of the help for the older names of a command's flags.
-func olderSpellings(c *cobra.Command) (entries []*pflag.Flag) {
-	c.Flags().VisitAll(func(f *pflag.Flag) {
-		for _, old := range f.Annotations[olderKey] {
-			if i := slices.IndexFunc(entries, func(e *pflag.Flag) bool { return e.Name == old }); i >= 0 {
-				entries[i].Usage += " or --" + f.Name
-			} else {
-				entries = append(entries, &pflag.Flag{Name: old, Usage: "use --" + f.Name, Value: funcFlag{}})
-			}
-		}
-	})
-	return entries
-}
-
 // withFormats adds a switch such as --json for each output format of a command. usages has their help texts, and format
-// holds the default. --format NAME is the older spelling of all these switches.
+// holds the default.
 func withFormats(c *cobra.Command, format *string, usages map[string]string) *cobra.Command {
-	fl := c.Flags()
-	fl.StringVar(format, "format", *format, "")
-	fl.Lookup("format").Hidden = true
 	chosen := map[string]*bool{}
 	for name, text := range usages {
-		chosen[name] = fl.Bool(name, false, text)
-		fl.Lookup(name).Annotations = map[string][]string{olderKey: {"format"}}
+		chosen[name] = c.Flags().Bool(name, false, text)
 	}
 	c.PreRunE = func(*cobra.Command, []string) error {
-		given := fl.Changed("format")
+		given := false
 		for name, on := range chosen {
 			if !*on {
 				continue
 			}
-			if given && *format != name {
+			if given {
 				return errors.New("specify only one output format")
 			}
 			*format, given = name, true

@@ -56,7 +56,6 @@ type flagSection struct {
 const (
 	usualTitle     = "Flags"
 	ungroupedTitle = "Other flags"
-	olderTitle     = "Older spellings"
 )
 
 // flagSections returns the flags of a command as its help, its manual page and the command reference list them.
@@ -82,9 +81,6 @@ func flagSections(c *cobra.Command) (sections []flagSection) {
 		take(ungroupedTitle, slices.Clone(rest))
 	} else {
 		take(usualTitle, slices.Clone(rest))
-	}
-	if older := olderSpellings(c); older != nil {
-		sections = append(sections, flagSection{olderTitle, older})
 	}
 	return sections
 }

@@ -78,7 +78,7 @@ func TestABaseModelLearnsToStop(t *testing.T) {
 			t.Errorf("%s: %v", name, a)
 		}
 	}
-	if got := s.run("generate", filepath.Join(dir, "tokens"), "--chat", "good", "--temperature", "0", "--format", "json"); !strings.Contains(got, `"finish_reason":"stop"`) {
+	if got := s.run("generate", filepath.Join(dir, "tokens"), "--chat", "good", "--temperature", "0", "--json"); !strings.Contains(got, `"finish_reason":"stop"`) {
 		t.Errorf("generate prints %s", got)
 	}
 }

@@ -46,7 +46,7 @@ func (s *session) run(args ...string) string {
 // predictions returns the predictions for files, in the order of the output.
 func (s *session) predictions(args ...string) (all []prediction) {
 	s.t.Helper()
-	dec := json.NewDecoder(strings.NewReader(s.run(append([]string{"predict", "--format", "json"}, args...)...)))
+	dec := json.NewDecoder(strings.NewReader(s.run(append([]string{"predict", "--json"}, args...)...)))
 	for dec.More() {
 		var p prediction
 		check(s.t, dec.Decode(&p))

@@ -18,7 +18,7 @@ type Status struct {
 	LR         Number         `json:"learning_rate"`            // learning rate of the last step
 	Phases     PhaseMillis    `json:"phases_ms"`                // mean time per step in this process, by phase
 	Totals     PhaseTotals    `json:"phases_total_ms"`          // total time of these steps, by phase
-	Ahead      string         `json:"ahead"`                    // a constant text, kept for compatibility
+	Ahead      string         `json:"ahead"`                    // a constant text
 	Counters   Counters       `json:"counters"`                 // totals since the process started
 	CPUSeconds float64        `json:"cpu_seconds"`              // CPU time of this process; 0 if the system doesn't report it
 	Allocated  uint64         `json:"allocated"`                // number of heap objects allocated since the process started

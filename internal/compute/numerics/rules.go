@@ -30,7 +30,6 @@ const (
 
 	UntypedCells          Rule = 3 // Values in workbooks and Parquet files are not converted by their declared types.
 	TextLabelsAreClasses  Rule = 3 // Every label of `text_csv` is a class, whatever the loss.
-	NoRowRoles            Rule = 3 // Tables have no `texts`, `split_by_time`, `split_by_group`, `sample_weight` or `multi_label`.
 	NoColumnRanges        Rule = 3 // The preprocessing does not record the range and the median of a column.
 	AssumedDateOrder      Rule = 3 // The order of day and month is fixed even if no training row shows it.
 	SeenLabelSpellings    Rule = 3 // A test row must spell its class as some training row does.
@@ -42,12 +41,8 @@ const (
 	NoConvAdapters        Rule = 3 // LoRA patterns select no convolution.
 	ComputedPadding       Rule = 3 // Layers compute all masked timesteps.
 	KerasMetrics          Rule = 3 // Metrics follow Keras instead of scikit-learn; for example, 0/0 is 0.
-	NoSync                Rule = 3 // A job has no `sync`.
 	FrozenTensorsInState  Rule = 3 // Without adapters, the state includes the frozen tensors after the backbone.
-	UnsharedCheckpoints   Rule = 3 // Checkpoints share no frozen tensors with the initial state.
-	DenseHeaders          Rule = 3 // The header of a step lists all sums, even if most are zero.
 	MeansCountSkipped     Rule = 3 // The means of an epoch count the samples of skipped steps.
-	UncheckedSkips        Rule = 3 // A run succeeds even if it skipped most of its steps.
 	NaNFailsTrial         Rule = 3 // An undefined metric fails a trial instead of scoring 0.
 	TrialScoredByCurve    Rule = 3 // A trial's score need not be that of its saved model.
 
@@ -123,8 +118,6 @@ const (
 	NoGapShares      Rule = 10 // A model stores neither the share of gaps in a column, nor whether IDs were integers.
 	UnstoredFit      Rule = 10 // Checkpoints lack the fit of a table in place, so a new cache reads the sample again.
 	AllSampledGroups Rule = 10 // In place, a target's spread and the baselines come from all row groups of the sample.
-
-	UnreportedRoom Rule = 10 // Nodes do not tell each other how many shards their caches hold.
 
 	PrefixedManifests Rule = 11 // A manifest of Redshift whose name has a prefix may be read as a part of its table.
 	NearbyLogs        Rule = 12 // A table's log is not sought for a single file, or above a plainly named partition.

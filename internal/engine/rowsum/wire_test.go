@@ -53,8 +53,8 @@ func sumOfTerms(width int, terms ...Rows) *Sum {
 	return s
 }
 
-// Nodes of different releases train together. The digests are those of release 404a3d6.
-func TestTheEncodingIsThatOfTheRelease(t *testing.T) {
+// A change of the encoding needs a new cluster.Protocol.
+func TestTheEncodingIsThatOfTheProtocol(t *testing.T) {
 	t.Parallel()
 	digests := map[int]string{3: "37cf5864df87d33c92031533df6b8f62", 16: "896cb8087e08b4b3e80c0dccacab8b90"}
 	for width, want := range digests {

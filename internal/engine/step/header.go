@@ -23,9 +23,11 @@ type header struct {
 	Watch         uint64    // Checksums of the state before the change
 	Audit         uint64    // likewise; 0 without an audit
 	Nanos         uint64    // compute time of the rank
-	Threads       uint64    // threads that it used, and its wait for data: see threadBits
+	Threads       uint64    // threads that it used
 	GradSum       uint64    // of the rank's integers, mod 2^64, before the all-reduce
-	AuditNanos    uint64    // duration of the rank's last audit, and the room in its cache: see auditBits
+	AuditNanos    uint64    // duration of the rank's last audit
+	DataWait      uint64    // the part of Nanos in which it waited for data
+	Uncached      uint64    // see Contribution.Uncached
 	CheckedAt     [2]uint64 // microbatches whose digests follow, 1-based; 0 is none
 	CheckedDigest [2]uint64
 	GradSeen      []int16                 // largest exponent in the gradient of each tensor
@@ -53,7 +55,8 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 	h := header{
 		Transition: a.Transition, Retries: uint8(a.Retries), Kind: kindCodes[a.Kind], Flags: flags,
 		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit,
-		Nanos: nanos, Threads: c.threadsAndWait(), AuditNanos: t.auditAndRoom(auditNanos, c.Uncached),
+		Nanos: nanos, Threads: uint64(c.Threads), AuditNanos: auditNanos,
+		DataWait: uint64(c.DataWait), Uncached: uint64(c.Uncached),
 	}
 	if a.Kind == Update {
 		h.GradSeen, h.GradSum = c.Grad.Seen(), c.Grad.Ints()+c.Rows.ints()
@@ -82,7 +85,7 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 	if t.hasCosts(a.Kind) {
 		b = c.nextCosts.append(b)
 	}
-	b = appendSums(b, sums, len(sums) > fewSums && !t.denseHeaders())
+	b = appendSums(b, sums, len(sums) > fewSums)
 	if a.Fed != nil {
 		b = append(b, a.Fed.Hash[:comparedHashBytes]...)
 	}
@@ -101,7 +104,7 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 // nothingSeen returns the exponents of n sums without terms.
 func nothingSeen(n int) []int16 { return slices.Repeat([]int16{exact.None}, n) }
 
-const headerFixed = 3 + 13*8
+const headerFixed = 3 + 15*8
 
 // headerLen returns the maximum length of the headers of attempts of a kind, in bytes.
 func (t *Task) headerLen(k Kind) int {
@@ -113,10 +116,10 @@ func (t *Task) headerLen(k Kind) int {
 }
 
 // fixed lists the 64-bit fields at the start of an encoded header.
-func (h *header) fixed() [13]*uint64 {
+func (h *header) fixed() [15]*uint64 {
 	return [...]*uint64{
 		&h.Transition, &h.Count, &h.IDSum, &h.Watch, &h.Audit, &h.Nanos, &h.Threads, &h.GradSum, &h.AuditNanos,
-		&h.CheckedAt[0], &h.CheckedAt[1], &h.CheckedDigest[0], &h.CheckedDigest[1],
+		&h.DataWait, &h.Uncached, &h.CheckedAt[0], &h.CheckedAt[1], &h.CheckedDigest[0], &h.CheckedDigest[1],
 	}
 }
 

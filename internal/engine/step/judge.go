@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -100,8 +101,8 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 			return vd
 		}
 		vd.add(rank, h)
-		if a.Kind == Update && t.reportsRoom() {
-			vd.Uncached = append(vd.Uncached, int(h.AuditNanos>>auditBits))
+		if a.Kind == Update && t.Sharded() {
+			vd.Uncached = append(vd.Uncached, int(min(h.Uncached, math.MaxUint16)))
 		}
 	}
 	j := judge{t, a, v, hs, vd}
@@ -143,7 +144,7 @@ func (vd *Verdict) add(rank int, h *header) {
 		vd.Leave = append(vd.Leave, rank)
 	}
 	vd.addWork(h)
-	vd.AuditNanos = max(vd.AuditNanos, h.AuditNanos&maxAuditNanos)
+	vd.AuditNanos = max(vd.AuditNanos, h.AuditNanos)
 	vd.Count += h.Count - h.found.skipped
 	vd.found.add(h.found)
 	vd.GradSum += h.GradSum

@@ -159,20 +159,15 @@ func TestOnlyWithShardsTheWaitForDataIsNoWork(t *testing.T) {
 }
 
 func TestARankTellsWhatItsCacheHolds(t *testing.T) {
-	for version, want := range map[int][]int{10: nil, 11: {3}} {
-		change := func(j *job.Job) { j.Shuffle, j.Numerics = job.ShuffleShards, version }
-		task := changedTask(t, testjobs.Stopping, change)
-		state := task.Start()
-		a := NextAttempt(task, state)
-		c := must(NewEngine(task, 1).Compute(t.Context(), a, shard.Range{Hi: 1}, state.params, nil))(t)
-		const auditNanos = 77
-		plain := EncodeHeader(task, a, c, Checksums{}, 0, 0, auditNanos)
-		c.Uncached = 3
-		head := EncodeHeader(task, a, c, Checksums{}, 0, 0, auditNanos)
-		vd := Judge(task, a, AnonymousView(1), nil, [][]byte{head}, 0)
-		isAsBefore := slices.Equal(head, plain)
-		if !slices.Equal(vd.Uncached, want) || vd.AuditNanos != auditNanos || isAsBefore != (want == nil) {
-			t.Errorf("numerics %d: %v uncached, want %v; an audit of %d ns", version, vd.Uncached, want, vd.AuditNanos)
-		}
+	task := changedTask(t, testjobs.Stopping, func(j *job.Job) { j.Shuffle = job.ShuffleShards })
+	state := task.Start()
+	a := NextAttempt(task, state)
+	c := must(NewEngine(task, 1).Compute(t.Context(), a, shard.Range{Hi: 1}, state.params, nil))(t)
+	c.Uncached = 3
+	const auditNanos = 77
+	head := EncodeHeader(task, a, c, Checksums{}, 0, 0, auditNanos)
+	vd := Judge(task, a, AnonymousView(1), nil, [][]byte{head}, 0)
+	if !slices.Equal(vd.Uncached, []int{3}) || vd.AuditNanos != auditNanos {
+		t.Errorf("%v uncached, want 3; an audit of %d ns", vd.Uncached, vd.AuditNanos)
 	}
 }

@@ -34,10 +34,8 @@ const LargeState = 192 << 20
 //
 // While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
 // 64 MiB, whichever is more, as far as memory allows. Fit needs no Mean.
-//
-// Next is always 0; it remains for compatibility.
 type Memory struct {
-	State, Start, Copy, Sum, Next, Mean, Worker int64
+	State, Start, Copy, Sum, Mean, Worker int64
 
 	Lockstep int // the number of workers that a job with exchanges needs on any threads; 0 for other jobs
 }

@@ -11,9 +11,6 @@ import (
 // countsSkipped reports whether the means of an epoch are divided by all its samples, including those of skipped steps.
 func (t *Task) countsSkipped() bool { return numerics.MeansCountSkipped.In(t.Job.Numerics) }
 
-// denseHeaders reports whether headers always list all sums.
-func (t *Task) denseHeaders() bool { return numerics.DenseHeaders.In(t.Job.Numerics) }
-
 // unitsOf returns the factors that convert a mean error to the units of its target column. Up to numerics version 3, package nn
 // computes these means from the normalized targets, and those over several columns stay normalized.
 func (t *Task) unitsOf(m nn.Metric) []float64 {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -133,39 +132,10 @@ func (t *Task) DescribeShard(k int) string {
 	return fmt.Sprintf("shard %d of %s (samples %d to %d)", k, diag.DataName(t.Train.Info().Name), lo, hi-1)
 }
 
-// A header has the rank's wait for data in the upper bits of header.Threads, in nanoseconds.
-const (
-	threadBits = 16
-	maxWait    = time.Duration(1)<<(64-threadBits) - 1
-)
-
-// threadsAndWait returns the value of header.Threads.
-func (c *Contribution) threadsAndWait() uint64 {
-	return uint64(min(c.DataWait, maxWait))<<threadBits | uint64(min(c.Threads, math.MaxInt16))
-}
-
-// A header has Contribution.Uncached in the upper bits of header.AuditNanos, if the task reports it.
-const (
-	auditBits     = 48
-	maxAuditNanos = 1<<auditBits - 1
-)
-
-// reportsRoom reports whether headers have Contribution.Uncached. Nodes of earlier releases would ignore it, and so
-// disagree on the shares.
-func (t *Task) reportsRoom() bool { return t.Sharded() && !numerics.UnreportedRoom.In(t.Job.Numerics) }
-
-// auditAndRoom returns the value of header.AuditNanos.
-func (t *Task) auditAndRoom(auditNanos uint64, uncached int) uint64 {
-	if !t.reportsRoom() {
-		uncached = 0
-	}
-	return uint64(min(uncached, math.MaxUint16))<<auditBits | min(auditNanos, maxAuditNanos)
-}
-
 // addWork adds the timing of a rank to the verdict.
 func (vd *Verdict) addWork(h *header) {
-	computing := h.Nanos - min(h.Threads>>threadBits, h.Nanos)
-	vd.Work = append(vd.Work, shard.Work{Nanos: computing, Threads: int(h.Threads & math.MaxInt16)})
+	computing := h.Nanos - min(h.DataWait, h.Nanos)
+	vd.Work = append(vd.Work, shard.Work{Nanos: computing, Threads: int(min(h.Threads, math.MaxInt16))})
 	vd.slowest = max(vd.slowest, h.Nanos)
 }
 

@@ -226,15 +226,13 @@ func TestEpochMeansOfNumerics3CountSkippedSteps(t *testing.T) {
 	}
 }
 
-func TestHeadersAreSparseSinceNumerics4(t *testing.T) {
+func TestHeadersAreSparse(t *testing.T) {
 	c := sklearnCase{Name: "bins", Loss: "binary_crossentropy", Units: 1, X: []float32{-1, 1}, Y: []float32{0, 1}}
 	c.Values = map[string]report.Number{"auc": 1}
-	for version, want := range map[int]bool{3: false, 4: true} {
-		task := must(c.task(t).WithNumerics(version))(t)
-		header := EncodeHeader(task, &Attempt{Kind: Finish}, Contribution{}, Checksums{}, 0, 0, 0)
-		if sparse := len(header) < task.headerLen(Finish); sparse != want {
-			t.Errorf("numerics %d: the header has %d of %d bytes, want fewer: %v", version, len(header), task.headerLen(Finish), want)
-		}
+	task := c.task(t)
+	header := EncodeHeader(task, &Attempt{Kind: Finish}, Contribution{}, Checksums{}, 0, 0, 0)
+	if len(header) >= task.headerLen(Finish) {
+		t.Errorf("the header has %d of %d bytes, want fewer", len(header), task.headerLen(Finish))
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/nn"
@@ -39,12 +38,11 @@ const minSharedBytes = 4 << 20
 
 // sharedTensors returns the frozen tensors that the checkpoint of s shares instead of storing them. With a shared base,
 // these are all frozen tensors. Otherwise an intermediate checkpoint shares them with the stored initial state. The
-// final checkpoint then shares none, so that other frameworks can read it. Neither do checkpoints of older numerics
-// versions, whose files stay as their release wrote them.
+// final checkpoint then shares none, so that other frameworks can read it.
 func (t *Task) sharedTensors(s *State) map[string]bool {
 	always := t.sharesBase()
 	intermediate := s.Transition != 0 && s.Next != Done
-	withStart := t.from != nil && intermediate && !numerics.UnsharedCheckpoints.In(t.Job.Numerics)
+	withStart := t.from != nil && intermediate
 	if !always && !withStart {
 		return nil
 	}

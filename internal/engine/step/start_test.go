@@ -52,10 +52,6 @@ func TestOnlyIntermediateCheckpointsOfAForkShareFrozenTensors(t *testing.T) {
 	if got := Snapshot(fork, s).Frozen; len(got) != 4 || !got["dense_1/kernel"] {
 		t.Errorf("an intermediate checkpoint shares %v", got)
 	}
-	older := must(fork.WithNumerics(numerics.V3))(t)
-	if got := Snapshot(older, StateFor(older, s.Meta)).Frozen; got != nil {
-		t.Errorf("a run of numerics version %d shares %v", numerics.V3, got)
-	}
 	unforked := Snapshot(random, s).Frozen
 	s.Next = Done
 	if final := Snapshot(fork, s).Frozen; initial != nil || final != nil || unforked != nil {

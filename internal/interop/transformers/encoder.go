@@ -1,3 +1,7 @@
+// Package transformers computes text embeddings with a Hugging Face encoder.
+//
+// The encoders are BERT, DistilBERT, RoBERTa and XLM-RoBERTa, and the models with the same architectures, such as
+// MiniLM. A setting that dlnode can't apply is rejected by name.
 package transformers
 
 import (
@@ -88,8 +92,8 @@ func (e *Encoder) withPrompt(prompt string) *Encoder {
 	return &other
 }
 
-// readWeights reads the weights of an encoder. The file may also be the export of a run whose job lists the layers of [Read], which has dlnode's
-// own tensor names. The model then gets those layers.
+// readWeights reads the weights of an encoder. The file may also be the export of a run whose job lists the layers of
+// backboneForFit, which has dlnode's own tensor names. The model then gets those layers.
 func readWeights(m *family.Model, path string) (_ *nn.Model, _ []float32, err error) {
 	f, err := weights.Open(path)
 	if err != nil {
@@ -113,6 +117,26 @@ func readWeights(m *family.Model, path string) (_ *nn.Model, _ []float32, err er
 	}
 	params := make([]float32, net.NumParams())
 	return net, params, plan.Load(f, params)
+}
+
+// backboneForFit returns the layers before the head, changed to the form that package fit loads: with default names, and without the
+// segment embeddings, of which it adds the first to the positions.
+func backboneForFit(layers []nn.LayerSpec) []nn.LayerSpec {
+	for i, layer := range layers {
+		switch l := layer.(type) {
+		case *nn.TokenAndPositionEmbedding:
+			l.Name, l.NumSegments = "", 0
+		case *nn.LayerNormalization:
+			l.Name = ""
+		case *nn.TransformerEncoder:
+			l.Name = ""
+		case *nn.TransformerDecoder:
+			l.Name = ""
+		default:
+			return layers[:i:i]
+		}
+	}
+	return layers
 }
 
 // A batch has a single sequence length, so texts are sorted by length and lengths are rounded up.

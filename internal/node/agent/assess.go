@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -42,7 +41,7 @@ func (a *agent) startAssessment(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if s.Skipped > 0 && checkSkipped(a.task, s) == nil { // the error has the same text
+		if s.Skipped > 0 && checkSkipped(s) == nil { // the error has the same text
 			r.Warnings = append(r.Warnings, skippedText(s))
 		}
 		a.report.parent.queue.post(func() { LogAssessment(a.log, r) }) // after the progress that is still queued
@@ -100,9 +99,9 @@ func savedModel(t *step.Task, s *step.State) diagnose.Subject {
 	return m
 }
 
-// checkSkipped returns an error if a finished run has skipped most of its steps. Under older numerics versions, that is only a warning.
-func checkSkipped(t *step.Task, s *step.State) error {
-	if 2*s.Skipped <= s.Step || numerics.UncheckedSkips.In(t.Job.Numerics) {
+// checkSkipped returns an error if a finished run has skipped most of its steps.
+func checkSkipped(s *step.State) error {
+	if 2*s.Skipped <= s.Step {
 		return nil
 	}
 	return &step.FatalError{Err: errors.New(skippedText(s))}

@@ -4,17 +4,14 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
-	"github.com/dlnode/dlnode/job"
 )
 
-func TestSkippingMostStepsFailsARunSinceNumerics4(t *testing.T) {
-	var state step.State
-	state.Step, state.Skipped = 10, 6
-	for version, fails := range map[int]bool{3: false, 4: true} {
-		var task step.Task
-		task.Job = &job.Job{Maths: job.Maths{Numerics: version}}
-		if err := checkSkipped(&task, &state); (err != nil) != fails {
-			t.Errorf("numerics %d: got %v, want an error: %v", version, err, fails)
+func TestSkippingMostStepsFailsARun(t *testing.T) {
+	for skipped, fails := range map[uint64]bool{5: false, 6: true} {
+		var state step.State
+		state.Step, state.Skipped = 10, skipped
+		if err := checkSkipped(&state); (err != nil) != fails {
+			t.Errorf("%d of 10 steps are skipped: got %v, want an error: %v", skipped, err, fails)
 		}
 	}
 }

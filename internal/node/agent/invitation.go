@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
@@ -43,9 +41,6 @@ type Invitation struct {
 // AskToJoin requests the Invitation of the node whose gRPC server is at addr.
 func AskToJoin(ctx context.Context, client *rpc.Client, addr string) (*Invitation, error) {
 	text, err := pull.Invitation.Get(ctx, client, addr, 0, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("the node at %s runs an older release of dlnode", addr)
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 		exit.Err = a.reportExpelled(err)
 	}
 	if exit.Finished && exit.Err == nil {
-		exit.Err = checkSkipped(a.task, a.host.Node().State())
+		exit.Err = checkSkipped(a.host.Node().State())
 	}
 	exit.Err = a.planRestart(ctx, exit.Err)
 	a.updateStatus(time.Now()) // the last one, for those who watch

@@ -8,8 +8,8 @@ import (
 
 // A gRPC message wakes two goroutines at each end and a sleeping process, which takes longer than the all-reduce of a small
 // model. So small messages, such as headers and payload references, go through a mailbox in the header of each region. The
-// receiver polls the mailbox while it waits; if it is asleep, an empty message on the stream wakes it. An older release without
-// mailboxes never sets a ReadMode, and receives all messages over the stream.
+// receiver polls the mailbox while it waits; if it is asleep, an empty message on the stream wakes it. Until an end has set a
+// ReadMode, it receives all messages over the stream.
 //
 //	header of A's region:  │ read of B's ring │ wanted of B │ A's ReadMode │ read of B's mailbox │ sent by A │ messages for B ... │
 //
@@ -27,9 +27,9 @@ const (
 type ReadMode uint64
 
 const (
-	unsupported ReadMode = iota
-	OnWake               // reads only when it is woken
-	Polling              // reads soon, without being woken
+	notReading ReadMode = iota
+	OnWake              // reads only when it is woken
+	Polling             // reads soon, without being woken
 )
 
 // mailbox is the mailbox of a link, from one end's view. One goroutine at a time may post, and one may read.
@@ -52,7 +52,7 @@ func (m *Memory) SetMode(a ReadMode) { word(m.Own, modeOffset).Store(uint64(a)) 
 // sent over the stream. If wake is true, the other end must be woken.
 func (m *Memory) Post(message []byte, before uint64) (posted, wake bool) {
 	b, other := &m.mail, word(m.Other, modeOffset)
-	if ReadMode(other.Load()) == unsupported {
+	if ReadMode(other.Load()) == notReading {
 		return false, false
 	}
 	at, size := b.sent%mailBytes, uint64(mailHead+(len(message)+7)&^7)

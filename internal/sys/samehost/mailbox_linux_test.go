@@ -71,7 +71,7 @@ func TestAnEndIsWokenOnceUnlessItPolls(t *testing.T) {
 			t.Fatalf("%q, %v", m, err)
 		}
 	}
-	post(false, false) // b may be an older program
+	post(false, false) // b does not read its mailbox yet
 	b.SetMode(OnWake)
 	post(true, true)
 	post(true, false)

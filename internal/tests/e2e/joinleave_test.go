@@ -49,7 +49,7 @@ func TestNodesJoinAndLeaveBeforeAndAfterTheEnd(t *testing.T) {
 		}
 	}
 	addr, copied := stays.ready().GRPC, filepath.Join(f.dir, "copied")
-	for _, args := range [][]string{{"status", "--addr", addr}, {"checkpoint", "pull", "--from", addr, copied}, {"checkpoint", "ls", copied}} {
+	for _, args := range [][]string{{"status", "--addr", addr}, {"checkpoint", "pull", "--addr", addr, copied}, {"checkpoint", "ls", copied}} {
 		if s := dlnode(t, args...); !strings.Contains(s, f.want.Model) || args[0] == "status" && !strings.Contains(s, ": finished\n") {
 			t.Errorf("%q does not show the finished model %s:\n%s", args, f.want.Model, s)
 		}

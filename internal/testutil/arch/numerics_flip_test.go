@@ -12,7 +12,7 @@ import (
 
 // ruleTests lists the tests that fail if a numerics rule ends one version early, and also if it never ends.
 var ruleTests = []struct{ dir, run, rules string }{
-	{"dataset", "Transcripts", "PlainTables PlainColumns PlainFolders PlainImages PlainTexts FileOrder TextLabelsAreClasses NoRowRoles NoColumnRanges"},
+	{"dataset", "Transcripts", "PlainTables PlainColumns PlainFolders PlainImages PlainTexts FileOrder TextLabelsAreClasses NoColumnRanges"},
 	{"dataset", "Transcripts/arrays", "SquareLabelsAreOneHot"},
 	{"dataset", "WithAndWithoutPadding", "PaddedChats"},
 	{"dataset", "RunsIsAClass", "ArtifactsAsData"},
@@ -63,7 +63,6 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/data/table", "Parquet", "UntypedCells"},
 	{"internal/data/table", "PortableLogarithm", "PlatformLogarithm"},
 	{"job", "LeadingZeros", "OctalNumbers"},
-	{"job", "Sync|VirtualWorkers", "NoSync"},
 	{"optim", "TenSteps", "EpsilonAfterRoot"},
 	{"nn", "OutputsOfPadding", "RepeatAtPadding"},
 	{"nn", "WinogradLayers", "DirectConvolution"},
@@ -81,9 +80,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/engine/step", "RecordedBits|KeepTheirBits", "Float64GELU BackboneInState BestOverwritesLast"},
 	{"internal/engine/step", "HistoryMatchesKeras|Metrics", "KerasMetrics"},
 	{"internal/engine/step", "AForkInherits", "ForkRestartsSteps"},
-	{"internal/engine/step", "FrozenTensors", "FrozenTensorsInState UnsharedCheckpoints UnindexedBase"},
-	{"internal/engine/step", "HeadersAreSparse", "DenseHeaders"},
-	{"internal/engine/step", "TellsWhatItsCacheHolds", "UnreportedRoom"},
+	{"internal/engine/step", "FrozenTensors", "FrozenTensorsInState UnindexedBase"},
 	{"internal/engine/step", "RepeatsNothing", "UnguessedRanges"},
 	{"internal/engine/step", "EpochMeans", "MeansCountSkipped"},
 	{"internal/engine/step", "AboutEqualTokens", "UndealtShards"},
@@ -91,7 +88,6 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"train", "LearnsCompactedDays", "TimesOfRowGroups"},
 	{"train", "ForkIsTheNextNight", "ForkRepeatsLog"},
 	{"train", "ScoresOfAPeriod", "UnweightedPeriods"},
-	{"internal/node/agent", "SkippingMostSteps", "UncheckedSkips"},
 	{"internal/run", "ColumnsKeepTheirOrder|Refit", "RefitPreprocessing"},
 	{"internal/run", "LabelsInAnotherCase", "ExactClassNames"},
 	{"internal/run", "MarkedAsLocal", "UnmarkedLocalModels"},

@@ -70,13 +70,13 @@ func TestOnlyNumericsAndJobNameVersions(t *testing.T) {
 		report(t, versionProblems(s))
 	}
 	for statement, rejected := range map[string]bool{
-		"v = numerics.V3":               true,
-		"_ = v < numerics.Newest":       true,
-		"_ = numerics.Of(v) > 4":        true,
-		"_ = 2 == b.numerics":           true,
-		"switch j.Numerics { case 3: }": true,
-		"_ = a.Numerics < b.Numerics":   false,
-		"_ = numerics.NoSync.In(v)":     false,
+		"v = numerics.V3":                 true,
+		"_ = v < numerics.Newest":         true,
+		"_ = numerics.Of(v) > 4":          true,
+		"_ = 2 == b.numerics":             true,
+		"switch j.Numerics { case 3: }":   true,
+		"_ = a.Numerics < b.Numerics":     false,
+		"_ = numerics.OctalNumbers.In(v)": false,
 	} {
 		s, err := parse("nn/x.go", fmt.Appendf(nil, "package x; import %q; func f() { %s }", module+"/"+numericsDir, statement))
 		if err != nil {

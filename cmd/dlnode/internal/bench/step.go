@@ -35,7 +35,6 @@ type StepRow struct {
 	Update  float64 `json:"update_ms"`  // the update and all else between two steps
 	CPU     float64 `json:"cpu_ms"`     // of the process; 0 if not known
 	Allocs  float64 `json:"allocs"`     // heap objects
-	Ahead   string  `json:"ahead"`      // always the same; kept for programs that read it
 	Sent    float64 `json:"sent_bytes"` // bytes of payload that a node sends in a step
 }
 
@@ -155,7 +154,6 @@ func stepRow(cfg StepConfig, a, b *snapshot) (StepRow, error) {
 		row.Sent += float64(is.Counters.BytesOut-was.Counters.BytesOut) / steps / n
 	}
 	was, is := a.all[0], b.all[0]
-	row.Ahead = is.Ahead
 	row.Steps = is.Progress.Step - was.Progress.Step
 	row.Samples = float64(is.Progress.Samples-was.Progress.Samples) / float64(row.Steps) * 1e3 / row.Step
 	return row, nil

@@ -41,7 +41,7 @@ def check(name, lines, layers, model, predict):
     subprocess.run([dlnode, "launch", "-n", "1", "--dir", name, "job.yaml"], check=True, capture_output=True)
     shutil.copy(max(glob.glob(name + "/checkpoints/*/[0-9]*")) + "/model.safetensors", ".")
     exec(next(b for b in blocks if lines in b), {"model": model})
-    out = subprocess.run([dlnode, "predict", "--as", "npy", "--format", "json", name, "data.npz"], check=True, capture_output=True, text=True)
+    out = subprocess.run([dlnode, "predict", "--as", "npy", "--json", name, "data.npz"], check=True, capture_output=True, text=True)
     want = np.array([json.loads(line)["output"] for line in out.stdout.splitlines()])
     worst = np.abs(predict(model) - want).max()
     print(f"{name}: greatest difference {worst:.1e}")

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/interop/weights"
 	"github.com/dlnode/dlnode/internal/interop/weights/fit"
 	"github.com/dlnode/dlnode/nn"
@@ -34,13 +35,15 @@ func TestEachFamilyComputesWhatTheLibraryDoes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			model, err := Read(config)
+			model, err := family.FromConfig(config, family.Options{Head: family.Embedding})
 			if err != nil {
 				t.Fatal(err)
 			}
+			layers := backboneForFit(model.Layers)
+			layers[0].(*nn.TokenAndPositionEmbedding).PositionOffset = 0 // package fit skips RoBERTa's reserved rows
 			const steps = 5
 			outputs := steps * model.Width
-			m, err := nn.Build(nn.Spec{Layers: append(model.Layers, nn.NewFlatten()), Loss: "mean_squared_error"}, []int{steps}, nn.Target{Len: outputs})
+			m, err := nn.Build(nn.Spec{Layers: append(layers, nn.NewFlatten()), Loss: "mean_squared_error"}, []int{steps}, nn.Target{Len: outputs})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -86,17 +89,17 @@ func TestUnsupportedConfigurationsAreRejected(t *testing.T) {
 	t.Parallel()
 	const size = `, "vocab_size": 9, "hidden_size": 8, "num_hidden_layers": 1, "num_attention_heads": 2, "intermediate_size": 8, "max_position_embeddings": 9}`
 	for config, want := range map[string]string{
-		`[]`:                            "expected a JSON object",
-		`{}`:                            "model_type: missing (want bert, ",
-		`{"model_type": "t5"}`:          `model_type: "t5" is not supported (want bert, `,
-		`{"model_type": 5}`:             "model_type: 5 is not supported",
-		`{"model_type": "bert"}`:        "vocab_size: missing",
-		`{"model_type": "llama"` + size: "use the field pretrained",
+		`[]`:                     "expected a JSON object",
+		`{}`:                     "model_type: missing (want bert, ",
+		`{"model_type": "t5"}`:   `model_type: "t5" is not supported (want bert, `,
+		`{"model_type": 5}`:      "model_type: 5 is not supported",
+		`{"model_type": "bert"}`: "vocab_size: missing",
 		`{"model_type": "bert", "hidden_act": "gelu_fast"` + size:                 `hidden_act: "gelu_fast" is not supported (want gelu, `,
 		`{"model_type": "bert", "position_embedding_type": "relative_key"` + size: "position_embedding_type",
 		`{"model_type": "bert", "hidden_size": "8", "num_hidden_layers": 1}`:      "hidden_size",
 	} {
-		if _, err := Read([]byte(config)); err == nil || !strings.Contains(err.Error(), want) {
+		_, err := family.FromConfig([]byte(config), family.Options{Head: family.Embedding})
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", config, err, want)
 		}
 	}
