@@ -99,12 +99,7 @@ func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 	}
 	const text = "%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s; excludes the data\n"
 	alone, inPair, inCluster := t.Resident(1, 1), t.Resident(1, 2), t.Resident(1, step.ManyNodes)
-	table := t.Model.Table()
-	if t.Program != nil {
-		const traced = "a traced step with %d weights; microbatches: %d, exchanges between them: %d\n"
-		table = fmt.Sprintf(traced, t.Model.NumParams(), t.Program.Main.Microbatches(), t.Exchanges())
-	}
-	m.stdout.printf(text, table, byteCount(alone), byteCount(inPair), byteCount(inCluster), threads)
+	m.stdout.printf(text, t.Summary(), byteCount(alone), byteCount(inPair), byteCount(inCluster), threads)
 	if least := t.LeastResident(1); least < t.Resident(1, 1)/10*9 {
 		m.stdout.printf("with recomputed activations, if memory is short: %s alone, %s on each of two nodes\n", byteCount(least), byteCount(t.LeastResident(2)))
 	}

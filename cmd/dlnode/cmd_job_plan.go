@@ -92,7 +92,7 @@ func (cmd *jobPlanCommand) run(ctx context.Context, path string) (err error) {
 	if err != nil {
 		return exit(codeUsage, err)
 	}
-	if t.Program != nil {
+	if t.CheckIsModel() != nil {
 		const text = "a traced step has a fixed batch size and no sync, so there is nothing to plan " +
 			"(machines= of fit divides its batch)"
 		return usage(text)

@@ -40,7 +40,7 @@ type cost struct {
 
 // ScoringWork estimates the work of [Final] for a task on one machine, as the number of samples whose training takes as long.
 func ScoringWork(ctx context.Context, t *step.Task) (samples float64, err error) {
-	split := run.HeldOut(t)
+	split := t.ScoredSplit()
 	if split == "" {
 		return 0, nil
 	}

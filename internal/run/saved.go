@@ -25,24 +25,11 @@ type Saved struct {
 
 // SavedBy describes the model of a task.
 func SavedBy(t *step.Task, dir rundir.Dir, checkpoints string) *Saved {
-	s := &Saved{Dir: dir, Checkpoints: checkpoints, Fingerprint: t.Trajectory, HeldOut: HeldOut(t), Chats: t.Outputs()[0].Kind == recipe.Chat}
+	s := &Saved{Dir: dir, Checkpoints: checkpoints, Fingerprint: t.Trajectory, HeldOut: t.ScoredSplit(), Chats: t.Outputs()[0].Kind == recipe.Chat}
 	if t.StartsTrained() {
 		s.Base = weightsOf(t.ForkStart())
 	}
 	return s
-}
-
-// HeldOut returns the split on which the final model of a task is scored, or "" if there is none.
-func HeldOut(t *step.Task) string {
-	switch {
-	case t.Program != nil: // only its own test step can score it, and that has
-		return ""
-	case t.Test != nil:
-		return "test"
-	case t.Validation != nil:
-		return "validation"
-	}
-	return ""
 }
 
 // weightsOf returns a snapshot without the optimizer state.

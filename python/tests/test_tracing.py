@@ -286,7 +286,7 @@ def test_an_interrupted_fit_resumes_to_the_same_hash(tmp_path: Path) -> None:
     for command in "eval fit-1", "predict fit-1 data-1/training/x1.npy", "export fit-1 model.onnx":
         ended = subprocess.run(["dlnode", *command.split()], cwd=tmp_path, capture_output=True, text=True, check=False)
         assert ended.returncode != 0
-        assert "traced Keras step" in ended.stderr, ended.stderr
+        assert "is a traced step" in ended.stderr, ended.stderr
     subprocess.run(["dlnode", "audit", "fit-1"], cwd=tmp_path, check=True)
 
 

@@ -44,7 +44,6 @@ func NewLogEntry(t *step.Task, a *step.Attempt, id uint64, vd *step.Verdict, r s
 		e.Sum = step.Checksum(parallel, nil)
 		return NewItem(ItemHead{Entry: e}, nil)
 	}
-	// A task has either sparse tables or a program.
 	rows := append(packRows(t.Trained.SparseTables(), r.Mean.Tables), r.Mean.Carried...)
 	e.RowElements, e.RowSum = len(rows), step.Checksum(parallel, [][]float32{rows})
 	return NewItem(ItemHead{Entry: e}, [][]float32{dst, rows})
@@ -61,7 +60,7 @@ func Replay(t *step.Task, s *step.State, e *LogEntry, dense, rows []float32, par
 	if err := step.CheckLabel(t, a); err != nil {
 		return fmt.Errorf("invalid log entry for state version %d: its batch: %w", a.Transition, err)
 	}
-	if err := step.BindProgram(t, s, a); err != nil {
+	if err := step.Bind(t, s, a); err != nil {
 		return fmt.Errorf("invalid log entry for state version %d: %w", a.Transition, err)
 	}
 	if len(a.GradExps) != len(want.GradExps) || len(a.ScalarExps) != len(want.ScalarExps) || len(e.Headers) == 0 {
@@ -85,14 +84,9 @@ func Replay(t *step.Task, s *step.State, e *LogEntry, dense, rows []float32, par
 		return fmt.Errorf("the gradient of state version %d was corrupted in transit", a.Transition)
 	}
 	mean := step.Gradient{Dense: dense}
-	if t.Program != nil && !vd.Skip {
-		if len(rows) != step.CarriedLen(a) {
-			return fmt.Errorf("the log entry of state version %d lacks the values of the program", a.Transition)
-		}
-		mean.Carried = rows
-	} else if a.Kind == step.Update && !vd.Skip {
+	if !vd.Skip {
 		var err error
-		if mean.Tables, err = unpackRows(t.Trained.SparseTables(), rows); err != nil {
+		if mean.Tables, mean.Carried, err = splitRows(t, a, rows); err != nil {
 			return fmt.Errorf("invalid log entry for state version %d: %w", a.Transition, err)
 		}
 	}

@@ -38,9 +38,7 @@ func packRows(tables []nn.SparseTable, means [][]rowsum.Rows) (packed []float32)
 
 // MaxRowElements returns an upper bound of the length of that vector.
 func MaxRowElements(t *step.Task) (n int) {
-	if t.Program != nil {
-		return t.Program.Needs().CarriedLen
-	}
+	n = step.MaxCarriedLen(t)
 	for _, table := range t.Trained.SparseTables() {
 		n += 1 + table.Shape[0] + table.Len
 	}
@@ -48,6 +46,20 @@ func MaxRowElements(t *step.Task) (n int) {
 }
 
 var errInvalidRows = errors.New("its rows do not suit the model's sparse tables")
+
+// splitRows returns the two parts of the second vector of an attempt's log entry: see step.Gradient.
+func splitRows(t *step.Task, a *step.Attempt, rows []float32) (means [][]rowsum.Rows, carried []float32, err error) {
+	end := len(rows) - step.CarriedLen(t, a)
+	if end < 0 {
+		return nil, nil, errors.New("it lacks the values of the program")
+	}
+	var tables []nn.SparseTable
+	if a.Kind == step.Update {
+		tables = t.Trained.SparseTables()
+	}
+	means, err = unpackRows(tables, rows[:end])
+	return means, rows[end:], err
+}
 
 // unpackRows is the inverse of packRows. The result shares the memory of packed.
 func unpackRows(tables []nn.SparseTable, packed []float32) (means [][]rowsum.Rows, err error) {

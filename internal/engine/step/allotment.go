@@ -16,22 +16,19 @@ import (
 //
 // A workspace chooses what to recompute in each pass, by the tokens of that pass.
 type allotment struct {
-	workers     int
-	fusion      fusion
-	workspace   int    // the most bytes of each worker's workspace
-	quantized   int    // the most bytes of quantized weights
-	noGradients bool   // the engine only evaluates
-	note        string // for users, if memory limits the speed
+	workers       int
+	fusion        fusion
+	workspace     int    // the most bytes of each worker's workspace
+	quantized     int    // the most bytes of quantized weights
+	noGradients   bool   // the engine only evaluates
+	lazyGradients bool   // only the first worker has its gradient from the start, since the others may never train
+	note          string // for users, if memory limits the speed
 }
 
 // unplannedBytes is the memory of workers for which the estimate of the program has room.
 const unplannedBytes = programBytes / 4
 
-// allot divides the memory that spare returns: what the process may allocate beyond its data and its state.
-func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
-	if t.Program != nil {
-		return t.allotProgram(threads, nodes, spare)
-	}
+func (l *layerTrainer) allot(t *Task, threads, nodes int, spare func() int64) allotment {
 	m, f, cache := t.Memory(), t.fusion(), int64(t.Trained.QuantizedBytes())
 	if all := max(threads, t.leastWorkers()); int64(all)*m.Worker+cache <= unplannedBytes {
 		return allotment{workers: all, fusion: f, workspace: math.MaxInt, quantized: math.MaxInt}
@@ -63,7 +60,7 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 	}
 	shortage := fmt.Sprintf("%.2f GB of memory are left for microbatches, and %s needs %.2f GB", float64(room)/1e9, subject, float64(worker)/1e9)
 	switch {
-	case len(t.exchanges) > 0:
+	case len(l.exchanges) > 0:
 		if all := int64(workers) * worker; room < all && least < most {
 			const text = "%.2f GB of memory are left for microbatches, and a whole batch needs %.2f GB: " +
 				"recomputing the activations that don't fit"
@@ -75,19 +72,6 @@ func (t *Task) allot(threads, nodes int, spare func() int64) allotment {
 		a.note = fmt.Sprintf("%s: computing %d at a time on %d threads", shortage, workers, threads)
 	}
 	return a
-}
-
-// allotProgram is allot for a program, which can neither fuse nor recompute. If it has exchanges, there is a worker for
-// each microbatch, which takes memory only once it computes: see traced.Needs.Lockstep.
-func (t *Task) allotProgram(threads, nodes int, spare func() int64) allotment {
-	workers := t.usefulWorkers(threads)
-	for workers > 1 && t.Resident(workers, nodes)-t.StateBytes() > spare() {
-		workers--
-	}
-	if t.mayExchange() {
-		workers = t.mostMicrobatches()
-	}
-	return allotment{workers: workers, workspace: math.MaxInt}
 }
 
 // asInt converts a number of bytes, which may exceed the addresses of a 32-bit system.
@@ -153,10 +137,5 @@ func (t *Task) usefulWorkers(threads int) int {
 	return max(t.leastWorkers(), min(threads, units))
 }
 
-// leastWorkers returns how many workers an engine of layers needs to compute a whole update: see lockstep.go.
-func (t *Task) leastWorkers() int {
-	if len(t.exchanges) > 0 {
-		return t.maxUnits()
-	}
-	return 1
-}
+// leastWorkers returns how many workers an engine needs to compute a whole update.
+func (t *Task) leastWorkers() int { return max(1, t.trainer.lockstepWorkers(t)) }

@@ -49,7 +49,7 @@ func TestShortChatsStayFusedInLittleMemory(t *testing.T) {
 		{"half of a pass", m.Worker / 2, 1, 4, false},
 		{"the least", task.leastWorkerBytes(), 1, 0, false},
 	} {
-		a := task.allot(2, 1, func() int64 { return programBytes + m.Copy + m.Sum + m.Mean + c.room })
+		a := task.trainer.allot(task, 2, 1, func() int64 { return programBytes + m.Copy + m.Sum + m.Mean + c.room })
 		least, _ := task.workspaceBytes(a.fusion)
 		worker := task.gradientBytes(a.fusion) + task.sampleBytes(a.fusion) + max(least, int64(a.workspace))
 		if a.workers != c.workers || a.fusion.microbatches != c.fused || a.fusion.tokens < c.fused*usual || a.quantized > 0 != c.caches {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/data/batches"
-	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -41,18 +40,17 @@ type Attempt struct {
 	exchanged *exchangeRecord // nil without exchanges; the engine starts it
 	isReplay  bool            // exchanged is complete, from an earlier computation
 
-	// With a program: see BindProgram.
-	program         *traced.Step   // nil if the attempt has no samples
-	shared          *traced.Shared // the engine starts it
-	validationBatch uint64         // see Task.validatesStored
-	failure         string         // Meta.Failure
+	// These are set by Bind.
+	validationBatch uint64 // the number of the batch that an evaluation consumes
+	checkedStep     uint64 // whose microbatches are spot-checked, unless the attempt is an update
+	hasIdlePasses   bool   // its passes compute nothing, so equal spot checks do not show that the ranks are correct
 
 	// These are valid as long as the state is unchanged.
-	start     traced.Start // of a program
-	round     *roundStart  // set if the attempt is a round of local steps
-	unguessed exponents    // of the state, if the first attempt may have others: see guess.go
-	rowGroups []uint64     // Meta.RowGroups
-	scored    *State       // with ScoresPeriod, the state
+	program   boundStep   // only a programTrainer uses it
+	round     *roundStart // set if the attempt is a round of local steps
+	unguessed exponents   // of the state, if the first attempt may have others: see guess.go
+	rowGroups []uint64    // Meta.RowGroups
+	scored    *State      // with ScoresPeriod, the state
 }
 
 // Overflow records why an attempt has other exponents than the first: the previous attempt saw values that did not fit. They are a
@@ -122,19 +120,28 @@ func NextAttempt(t *Task, s *State) *Attempt {
 	case Done:
 		a.Kind = Farewell
 	}
-	return a.withProgram(t, s)
+	return a.bound(t, s)
 }
 
 // FarewellAttempt returns the attempt with which a group closes at a state.
 func FarewellAttempt(t *Task, s *State) *Attempt {
 	a := &Attempt{Transition: s.Transition, Kind: Farewell, Step: s.Step}
-	return a.withProgram(t, s)
+	return a.bound(t, s)
 }
 
-// withProgram is BindProgram for an attempt without a batch of the feed, for which that cannot fail.
-func (a *Attempt) withProgram(t *Task, s *State) *Attempt {
-	if err := BindProgram(t, s, a); err != nil {
-		panic("step: the task has not checked its program: " + err.Error())
+// Bind completes an attempt at a change of s with what is not sent between nodes. [NextAttempt] and [SetBatch] have
+// called it, but an attempt from a log entry needs it. It fails if the task cannot compute the attempt's batch.
+func Bind(t *Task, s *State, a *Attempt) error {
+	if a.Kind == Evaluate {
+		a.validationBatch = s.Feed.ValidationBatches
+	}
+	return t.trainer.bind(t, s, a)
+}
+
+// bound is Bind for an attempt without a batch of the feed, for which that cannot fail.
+func (a *Attempt) bound(t *Task, s *State) *Attempt {
+	if err := Bind(t, s, a); err != nil {
+		panic("step: the task has not checked its stored samples: " + err.Error())
 	}
 	return a
 }
@@ -177,30 +184,20 @@ func Microbatches(t *Task, a *Attempt) int {
 	switch {
 	case a.Fed != nil:
 		return t.planOf(a.Fed).Microbatches()
-	case a.program != nil:
-		return a.program.Microbatches()
 	case a.Kind == Update:
 		return UpdateUnits(t, a.Step)
-	case a.Kind == Evaluate:
+	case a.Kind == Evaluate && t.HasPeriods():
 		return t.evalMicrobatches(a.Step)
+	case a.Kind == Evaluate:
+		_, plan := t.validationPlan(a.validationBatch)
+		return plan.Microbatches()
 	}
 	return 0
 }
 
 // microbatch returns one of the microbatches of an attempt whose units are microbatches.
 func (a *Attempt) microbatch(index int) microbatch {
-	if a.Kind == Evaluate && a.program != nil {
-		return microbatch{Evaluate, a.validationBatch, index, a.fed}
-	}
-	return microbatch{a.Kind, a.Step, index, a.fed}
-}
-
-// divisor returns the number that turns the sum of an update into its mean.
-func (a *Attempt) divisor(t *Task) float64 {
-	if a.Fed != nil && t.Program == nil {
-		return float64(a.Fed.Samples)
-	}
-	return t.scheme.divisor(t, a.Step)
+	return microbatch{kind: a.Kind, step: a.Step, index: index, fed: a.fed, batch: a.validationBatch}
 }
 
 // EndsEpoch reports whether an attempt is the last update of an epoch.
@@ -250,17 +247,14 @@ func (a *Attempt) computes(t *Task, share shard.Range, mb int) bool {
 }
 
 // spotChecked returns the microbatch that the entry mb of SpotChecks refers to. Attempts other than updates have no gradient, so they
-// check the previous step, except in a dispute about an evaluation. With a feed, that step has the stored example of a
+// check an earlier step, except in a dispute about an evaluation. With a feed, that step has the stored example of a
 // batch, so that no batch is needed once it is consumed.
 func (a *Attempt) spotChecked(mb int) microbatch {
 	if a.Dispute != nil && a.Dispute.Kind == Evaluate {
 		return a.microbatch(mb)
 	}
-	if a.Kind != Update && a.start.Weights != nil { // a program's step for a short batch may compute nothing in passes
-		return microbatch{Update, 0, mb, nil}
-	}
 	if a.Kind != Update {
-		return microbatch{Update, max(a.Step, 1) - 1, mb, nil}
+		return microbatch{kind: Update, step: a.checkedStep, index: mb}
 	}
 	return a.microbatch(mb)
 }

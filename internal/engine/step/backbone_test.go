@@ -109,13 +109,13 @@ func TestBackboneTimeDoesNotCountAsWaiting(t *testing.T) {
 	e.SetClock(tick)
 	task.Backbone.Now = func() time.Time { return time.Time{}.Add(tick()) }
 	w := e.workers[0]
-	if err := w.load(microbatch{Update, 0, 0, nil}); err != nil {
+	if err := w.load(microbatch{kind: Update, step: 0, index: 0}); err != nil {
 		t.Fatal(err)
 	}
 	if all, computed := time.Duration(ticks-1)*time.Second, w.current.backboneTime(); computed <= 0 || time.Duration(w.loadTime.Load()) != all-computed {
 		t.Errorf("loading took %v, of which the backbone took %v: waited %v", all, computed, time.Duration(w.loadTime.Load()))
 	}
-	if err := w.load(microbatch{Update, 0, 0, nil}); err != nil || w.current.backboneTime() != 0 {
+	if err := w.load(microbatch{kind: Update, step: 0, index: 0}); err != nil || w.current.backboneTime() != 0 {
 		t.Errorf("cached features took %v to compute (%v)", w.current.backboneTime(), err)
 	}
 }
@@ -126,7 +126,7 @@ func TestTheBackboneReadsTheCurrentDatasetOfTheTask(t *testing.T) {
 	task := backboneTask(t)
 	var clock atomic.Int64
 	task.Train = slow{task.Train, &clock}
-	if err := newSamples(task).load(microbatch{Update, 0, 0, nil}); err != nil || clock.Load() == 0 {
+	if err := newSamples(task).load(microbatch{kind: Update, step: 0, index: 0}); err != nil || clock.Load() == 0 {
 		t.Errorf("no sample was read from the replaced dataset (%v)", err)
 	}
 }

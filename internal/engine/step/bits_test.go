@@ -232,7 +232,7 @@ func TestComputingAMicrobatchDoesNotAllocate(t *testing.T) {
 				w := e.workers[0]
 				measured = func() {
 					w.checking = true // the sums are complete
-					err := w.pass(microbatch{Update, a.Step, 0, nil}, microbatch{}, s.params, false, nil)
+					err := w.pass(microbatch{kind: Update, step: a.Step, index: 0}, microbatch{}, s.params, false, nil)
 					w.checking = false
 					if err != nil {
 						t.Fatal(err)

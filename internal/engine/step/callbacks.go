@@ -2,9 +2,9 @@ package step
 
 import (
 	"math"
-	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -192,11 +192,7 @@ func (t *Task) Monitored(e report.Epoch, name string) report.Number {
 	if val, ok := strings.CutPrefix(name, "val_"); ok {
 		values, name = e.Validation, val
 	}
-	i := slices.Index(t.scalarNames, name)
-	if t.Program != nil {
-		i = t.LogIndex(name)
-	}
-	if i >= 0 && i < len(values) {
+	if i := task.ScalarIndex(t.scalarNames, name); i >= 0 && i < len(values) {
 		return values[i]
 	}
 	return report.Number(math.NaN())

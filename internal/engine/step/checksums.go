@@ -34,15 +34,12 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // WatchSum returns a checksum of all parameters, the metadata of the state, and one block of the rest. It covers all parameters because
 // gradients are computed from them: a flipped bit is detected before such a gradient is applied. A flipped bit in the optimizer state
-// affects only the node's own parameters, at the next update. The exception is the second moment in rounds, which is also covered fully.
+// affects only the node's own parameters, at the next update. The exception is State.watchedSlots, which are also covered fully.
 func WatchSum(s *State, parallel ParallelFor) uint64 {
 	block := int(s.Transition % watchBlocks)
 	vectors := [][]float32{s.params[:s.dense]}
-	if s.inRounds {
-		vectors = append(vectors, s.slots[secondMoment])
-	}
-	if s.hasProgram { // its seeds affect gradients, and so may an optimizer within the step
-		vectors = append(vectors, s.slots[0])
+	for _, slot := range s.watchedSlots {
+		vectors = append(vectors, s.slots[slot])
 	}
 	for _, v := range append(s.slots[:s.denseSlots:s.denseSlots], s.best[:min(s.dense, len(s.best))]) {
 		vectors = append(vectors, v[len(v)*block/watchBlocks:len(v)*(block+1)/watchBlocks])

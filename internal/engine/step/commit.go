@@ -1,8 +1,6 @@
 package step
 
 import (
-	"slices"
-
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -24,17 +22,12 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel 
 		t.update(s, a, vd, mean, parallel)
 	case Evaluate:
 		switch {
-		case t.Program != nil:
-			t.testProgram(s, a, vd, mean, parallel)
 		case t.HasPeriods():
 			t.beginPeriod(s, a, vd, parallel)
 		case a.ValidatesBase():
 			t.commitBase(s, a, vd)
-		case a.Fed != nil:
-			t.validateBatch(s, a, vd)
 		default:
-			t.commitExponents(s, vd)
-			t.endEvaluation(s, t.validated(s, a, vd))
+			t.validateBatch(s, a, vd, mean, parallel)
 		}
 	case Restore:
 		t.restore(s)
@@ -51,18 +44,11 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel 
 
 func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	steps := UpdateSteps(t, s.Step)
-	switch {
-	case vd.Skip:
+	if vd.Skip {
 		s.Skipped += steps
-	case t.Program != nil:
-		t.trainProgram(s, a, vd, mean, parallel)
+	} else {
+		t.trainer.update(t, s, a, vd, mean, parallel)
 		exact.Commit(s.GradExps, vd.grad)
-	default:
-		t.addToEpoch(s, a, vd)
-		t.scheme.apply(t, s, mean.Dense, parallel)
-		t.updateTables(s, mean.Tables, parallel)
-		exact.Commit(s.GradExps, vd.grad)
-		exact.Commit(s.TrainExps, vd.scalar)
 	}
 	s.Samples += vd.Count
 	s.Step += steps
@@ -94,38 +80,5 @@ func (t *Task) endEpochs(s *State) {
 	s.setNext(Evaluate) // also without validation, so that the best weights are those of the model
 	if !t.Validates() {
 		t.decideNext(s)
-	}
-}
-
-// validated returns the results of a successful evaluation of a state.
-func (t *Task) validated(s *State, a *Attempt, vd *Verdict) *Evaluation {
-	bad := slices.Repeat([]bool{vd.Skip}, len(t.metrics))
-	sumsOf := t.evaluatedSums(a, vd.scalars, exact.Bits(t.maxEvaluatedSamples()))
-	return t.evaluationOf(sumsOf, vd.Count, t.Trained.Penalty(s.params), bad)
-}
-
-// commitExponents adapts the grids of evaluations to what one has seen.
-func (t *Task) commitExponents(s *State, vd *Verdict) {
-	if !vd.Skip {
-		exact.Commit(s.EvalExps, vd.scalar)
-	}
-}
-
-// endEvaluation adds the validation metrics to the last epoch, and to the earlier epochs of its round.
-func (t *Task) endEvaluation(s *State, v *Evaluation) {
-	e := &s.History[len(s.History)-1]
-	for _, x := range v.Scalars {
-		e.Validation = append(e.Validation, report.Number(x))
-	}
-	e.Confusion = v.Confusion
-	within := EpochsWithin(s.History)
-	for i := range within {
-		within[i].Validation = e.Validation
-	}
-	t.decideNext(s)
-	for i := range s.History { // keeping every confusion matrix would make the history large
-		if epoch := i + 1; epoch != len(s.History) && epoch != s.Stopping.BestEpoch {
-			s.History[i].Confusion = nil
-		}
 	}
 }

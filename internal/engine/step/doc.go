@@ -21,11 +21,13 @@
 //  7. [Commit] applies the mean gradient to the state.
 //
 // That is an exact step. In a job with sync, the unit of work is a virtual worker instead of a microbatch, and an update may be a round
-// of several local steps: see scheme.
+// of several local steps: see scheme. What a pass computes, and how Commit applies the mean, is up to the task's trainer.
 //
 // # Files
 //
 //	task.go, identity.go, numerics.go       Task, its run fingerprint, the numerics version
+//	trainer.go                              the interface to what trains
+//	layers*.go, program*.go                 its implementations: layers with an optimizer, and a tensor program
 //	data_use.go                             which data a run uses
 //	start.go, weights.go, extend.go         the initial state; pretrained weights; training a run for longer
 //	state.go, snapshot.go, checksums.go     State, its checkpoint, its comparison between replicas
@@ -53,7 +55,7 @@
 //	solo.go, evaluate.go, epochstate.go     training and evaluation in one process; the model after each epoch
 //	periods.go                              scoring and learning a table in the order of time; starting the next night
 //	feed.go                                 batches that another program writes while the run trains
-//	program.go, program_*.go                a traced step in place of the model and the optimizer
+//	validation.go                           the validation after an epoch, batch by batch
 //	base.go                                 the validation of the initial weights
 //	notes.go, memory.go, drill.go           warnings about a task; memory estimates; the all-reduce benchmark
 //

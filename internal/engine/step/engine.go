@@ -8,11 +8,9 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/data/diag"
-	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -83,7 +81,7 @@ type Engine struct {
 	recomputedParts []uint64  // the checksum of each microbatch's parts, in a dispute with exchanges
 	partFault       PartFault // for tests
 
-	runners runners // of a program
+	passes passes // of the trainer
 }
 
 // bucket is a range of blocks that is passed to the all-reduce at once.
@@ -106,12 +104,12 @@ func NewEngine(t *Task, threads int) *Engine { return NewNodeEngine(t, threads, 
 // NewNodeEngine returns the engine of one of some nodes, which has its data and its state already. Each thread gets a worker, as far as
 // memory allows and an update has work for it. The engine leaves some bytes to the observers of epochs.
 func NewNodeEngine(t *Task, threads, nodes int, observers int64) *Engine {
-	return newEngine(t, threads, t.allot(threads, nodes, func() int64 { return memlimit.SpareBeside(observers) }))
+	return newEngine(t, threads, t.trainer.allot(t, threads, nodes, func() int64 { return memlimit.SpareBeside(observers) }))
 }
 
 func newEngine(t *Task, threads int, a allotment) *Engine {
 	e := &Engine{task: t, threads: threads, note: a.note, grad: exact.NewSum(t.windows, t.maxUnits())}
-	e.runners.byTeam = map[kernel.Team]*traced.Runner{}
+	e.passes = t.trainer.newPasses(a.workers)
 	if !a.noGradients {
 		e.rows = newRowSums(t)
 	}
@@ -256,9 +254,7 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 		a.exchanged = newExchangeRecord(e.task, a)
 		e.recomputedParts = make([]uint64, len(a.exchanged.senders))
 	}
-	if a.program != nil {
-		a.shared = a.program.NewShared(a.start)
-	}
+	e.passes.begin(a)
 	if a.Kind == Update {
 		e.resetSum(a, share.Len(), ready != nil)
 	}
@@ -288,7 +284,7 @@ func (e *Engine) resetSum(a *Attempt, microbatches int, open bool) {
 	wasDirect, wasShort := e.grad.Direct(), e.grad.Short()
 	switch {
 	case a.Alone && !e.task.hasVirtualWorkers(a) &&
-		e.grad.ResetDirect(a.GradExps, microbatches, a.divisor(e.task), e.workers[0].grads):
+		e.grad.ResetDirect(a.GradExps, microbatches, e.task.scheme.divisor(e.task, a), e.workers[0].grads):
 	case microbatches == 1 && open && e.mean != nil:
 		e.grad.ResetShort(a.GradExps, e.mean)
 	default:
@@ -357,7 +353,7 @@ func (e *Engine) collect(ctx context.Context, a *Attempt, parallel ParallelFor) 
 		c.IDSum += w.idSum
 		c.Scalars.Merge(w.scalars[a.Kind])
 	}
-	err := e.completeProgram(ctx, a, &c)
+	err := e.passes.collect(ctx, e.workers[0], a, &c)
 	return c, err
 }
 

@@ -81,10 +81,10 @@ func epochTensors(m *nn.Model, params, gradient []float32) (all []report.EpochTe
 func (e EpochState) Predictor() *inference.Predictor { return e.predictor(e.model.joined()) }
 
 func (e EpochState) predictor(params []float32) *inference.Predictor {
-	if params == nil || e.Task.Program != nil {
+	if params == nil {
 		return nil
 	}
-	return inference.BesideTraining(e.Task.Runnable(params))
+	return e.Task.trainer.predictor(e.Task, params)
 }
 
 // EpochMemory holds reusable buffers for a copy of an EpochState that outlives the training state.
@@ -116,18 +116,18 @@ func copyInto(memory *[]float32, src []float32, parallel ParallelFor) []float32 
 type EpochGradient struct {
 	Off    bool // keep nothing
 	memory []float32
-	mean   []float32 // nil if the step was skipped
+	mean   []float32 // nil if the step was skipped, or its scheme has no such gradient
 	step   uint64    // number of steps done after it; 0 before the first
 }
 
 // Keep copies the mean gradient of a successful attempt if it is the last step of an epoch. Call it before Commit, which overwrites mean.
 func (g *EpochGradient) Keep(t *Task, a *Attempt, skipped bool, mean []float32, parallel ParallelFor) {
-	if _, inRounds := t.scheme.(*rounds); g == nil || g.Off || inRounds || t.Program != nil || !EndsEpoch(t, a) {
+	if g == nil || g.Off || !EndsEpoch(t, a) {
 		return
 	}
 	g.step, g.mean = a.Step+1, nil
 	if !skipped {
-		g.mean = copyInto(&g.memory, mean, parallel)
+		g.mean = copyInto(&g.memory, t.scheme.gradient(mean), parallel)
 	}
 }
 

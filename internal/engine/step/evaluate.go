@@ -14,7 +14,6 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/inference"
-	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
@@ -31,8 +30,8 @@ func (t *Task) Evaluate(ctx context.Context, params []float32, data dataset.Data
 // EvaluateWithProgress is like Evaluate. After each microbatch it calls progress, unless that is nil, with the number of samples that are
 // done. The calls don't overlap. The number starts again if the dataset is read twice.
 func (t *Task) EvaluateWithProgress(ctx context.Context, params []float32, data dataset.Dataset, progress func(done, total int)) (*Evaluation, error) {
-	if t.Program != nil {
-		return nil, task.ErrTraced
+	if err := t.CheckIsModel(); err != nil {
+		return nil, err
 	}
 	if err := t.checkShapes(data); err != nil {
 		return nil, err
@@ -160,8 +159,8 @@ func (t *Task) withoutBackbone() *Task {
 // weights (see LoadModel). It uses all cores. It fails if params or x has the wrong length, or if a sample is invalid; the error names
 // that sample.
 func (t *Task) Predict(ctx context.Context, params, x []float32) ([]float32, error) {
-	if t.Program != nil {
-		return nil, task.ErrTraced
+	if err := t.CheckIsModel(); err != nil {
+		return nil, err
 	}
 	return inference.OfTask(&t.Task, params).Predict(ctx, x)
 }

@@ -30,28 +30,13 @@ import (
 type exchangeSize = traced.Exchange
 
 // Exchanges returns the number of exchanges in a usual update.
-func (t *Task) Exchanges() int {
-	if t.Program != nil {
-		return len(t.Program.Main.Exchanges)
-	}
-	return len(t.exchanges)
-}
+func (t *Task) Exchanges() int { return t.messages.usualExchanges }
 
 // mayExchange reports whether any attempt may have exchanges.
-func (t *Task) mayExchange() bool {
-	return len(t.exchanges) > 0 || t.Program != nil && t.Program.Needs().HasExchanges
-}
+func (t *Task) mayExchange() bool { return len(t.messages.exchanges) > 0 }
 
 // exchangesOf returns the exchanges of an attempt.
-func (t *Task) exchangesOf(a *Attempt) []exchangeSize {
-	switch {
-	case a.program != nil:
-		return a.program.Exchanges
-	case a.Kind == Update:
-		return t.exchanges
-	}
-	return nil
-}
+func (t *Task) exchangesOf(a *Attempt) []exchangeSize { return t.trainer.exchangesOf(a) }
 
 // ExchangesOf returns the number of exchanges in an attempt.
 func ExchangesOf(t *Task, a *Attempt) int { return len(t.exchangesOf(a)) }
@@ -96,13 +81,8 @@ const exchangeLabelLen = 2 + 8 + 4
 
 // exchangeSizes returns the most bytes of a rank's message in an exchange, and the most elements of its vector.
 func (t *Task) exchangeSizes() (message, vector int) {
-	sizes := t.exchanges
-	if t.Program != nil { // the longest part that is sent as it is may take more bytes than a longer one
-		most := t.Program.Needs().Exchange
-		sizes = []exchangeSize{most, {Values: min(most.Values, LargeExchange), GatheredBytes: most.GatheredBytes}}
-	}
-	for _, size := range sizes {
-		message = max(message, exchangeLabelLen+sentBytes(size)*t.mostMicrobatches())
+	for _, size := range t.messages.exchanges {
+		message = max(message, exchangeLabelLen+sentBytes(size)*t.trainer.mostMicrobatches(t))
 		if size.Values > LargeExchange {
 			vector = max(vector, 2*size.Values)
 		}
@@ -111,7 +91,7 @@ func (t *Task) exchangeSizes() (message, vector int) {
 }
 
 // exchangeBytes returns the memory of the exchanges on a node: two records, and what the largest exchange needs.
-func (t *Task) exchangeBytes() (bytes int64) {
+func (t *Task) exchangeBytes() int64 {
 	const (
 		copies       = 4         // of all messages: in the passes, as sent, as received, and as received early
 		elementBytes = 8 + 4 + 8 // a term, a total, and a term of another rank that arrives early
@@ -119,14 +99,8 @@ func (t *Task) exchangeBytes() (bytes int64) {
 	if !t.mayExchange() {
 		return 0
 	}
-	for _, size := range t.exchanges {
-		bytes += 2 * 8 * int64(size.Values)
-	}
-	if t.Program != nil {
-		bytes += 2 * t.Program.Needs().Exchanged
-	}
 	message, vector := t.exchangeSizes()
-	return bytes + copies*int64(message) + elementBytes*int64(vector)
+	return 2*t.messages.exchangedBytes + copies*int64(message) + elementBytes*int64(vector)
 }
 
 // ReceiveExchange is called when the all-reduce of [PrepareExchange] is complete. messages holds the

@@ -35,7 +35,7 @@ const exchangeReportLen = 5 * 8
 
 // exchangeReportLen returns the bytes of the exchangeReport in the headers of attempts of a kind.
 func (t *Task) exchangeReportLen(k Kind) int {
-	if k != Update && t.Program == nil || !t.mayExchange() {
+	if k != Update && !t.messages.exchangesInTests || !t.mayExchange() {
 		return 0
 	}
 	return exchangeReportLen

@@ -225,7 +225,7 @@ func TestAllMicrobatchesStayWithinTheMemoryPlan(t *testing.T) {
 	var want []float64
 	for _, room := range []int64{5 * m.Worker, (5*m.Worker + task.leastWorkerBytes()) / 2, task.leastWorkerBytes()} {
 		spare := programBytes + m.Copy + m.Sum + m.Mean + room
-		p := NewPool(newEngine(task, 1, task.allot(1, 1, func() int64 { return spare })))
+		p := NewPool(newEngine(task, 1, task.trainer.allot(task, 1, 1, func() int64 { return spare })))
 		got := must(p.computeAndWait(t.Context(), NextAttempt(task, s), all, s.params))(t).Grad.Memory()
 		p.Close()
 		if want == nil {

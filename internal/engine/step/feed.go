@@ -6,15 +6,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
-	"slices"
 
-	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/shard"
-	"github.com/dlnode/dlnode/train/report"
 )
 
 // With a feed, the data of a state change is an argument, and not a part of the task:
@@ -37,10 +34,7 @@ type FeedPosition struct {
 	Pauses bool `json:"pauses,omitempty"`
 	Saves  bool `json:"saves,omitempty"` // the last batch has asked for a checkpoint
 
-	// The running validation. A program also validates stored samples batch by batch.
-	ValidationBatches uint64          `json:"validation_batches,omitempty"`
-	ValidationSamples uint64          `json:"validation_samples,omitempty"`
-	ValidationSums    []report.Number `json:"validation_sums,omitempty"` // of the loss and the metrics
+	RunningValidation // also that of stored samples, which checkpoints have always had in this place
 }
 
 // consume advances the position past a batch.
@@ -95,13 +89,16 @@ func SetBatch(t *Task, s *State, a *Attempt, b *batches.Batch) error {
 	a.Fed, a.fed = &b.Label, &fedBatch{t.Train, b, s.Feed.Samples}
 	err := CheckLabel(t, a)
 	if err == nil {
-		err = BindProgram(t, s, a)
+		err = Bind(t, s, a)
 	}
 	if err != nil {
 		return fmt.Errorf("batch %d of the feed: %w", b.Number, err)
 	}
 	return nil
 }
+
+// PrepareBatch does the slow part of [SetBatch] in advance, on any goroutine. SetBatch reports any error.
+func PrepareBatch(t *Task, b *batches.Batch) { t.trainer.prepare(b) }
 
 // CheckLabel returns an error unless Attempt.Fed suits the task and the kind of the attempt.
 func CheckLabel(t *Task, a *Attempt) error {
@@ -114,8 +111,6 @@ func CheckLabel(t *Task, a *Attempt) error {
 		return errors.New("it is a validation batch, but the run needs a training batch")
 	case !a.Fed.Has(batches.Validates) && a.Kind == Evaluate:
 		return errors.New("it is a training batch, but the run needs a validation batch")
-	case a.Fed.Program != "" && t.Program == nil:
-		return errors.New("it has a program, but the job has none")
 	}
 	return a.Fed.Check(t.Feed.LargestBatch)
 }
@@ -188,52 +183,6 @@ func (j *judge) checkBatch() error {
 		return fmt.Errorf(text, a.Step, j.verdict.Count, idSum, a.Fed.Samples, wantedSum)
 	}
 	return nil
-}
-
-// validateBatch adds a successful evaluation of one batch to the running validation, and ends that after its last
-// batch. It sets vd.Metrics to the results so far. A validation without samples is left out.
-func (t *Task) validateBatch(s *State, a *Attempt, vd *Verdict) {
-	p := &s.Feed
-	if p.ValidationBatches == 0 {
-		p.ValidationSums = make([]report.Number, t.numSums(Evaluate))
-	}
-	p.ValidationBatches++
-	p.ValidationSamples += vd.Count
-	sumsOf := t.evaluatedSums(a, vd.scalars, exact.Bits(t.maxEvaluatedSamples()))
-	for i, m := range t.metrics {
-		for k, sum := range sumsOf(i)[m.before:] {
-			p.ValidationSums[m.lo+k] += report.Number(sum)
-		}
-	}
-	if vd.Skip { // the sum of the loss marks this, with a NaN whose bits are the same on all processors
-		p.ValidationSums[0] = report.Number(math.NaN())
-	}
-
-	results := &Evaluation{}
-	if p.ValidationSamples > 0 {
-		results = t.validatedSoFar(s)
-		vd.Metrics = results.Scalars
-	}
-	if vd.Count > 0 {
-		t.commitExponents(s, vd)
-	}
-	if a.Fed.Has(batches.IsLast) {
-		p.ValidationBatches, p.ValidationSamples, p.ValidationSums = 0, 0, nil
-		t.endEvaluation(s, results)
-	}
-}
-
-// validatedSoFar returns the results of the running validation.
-func (t *Task) validatedSoFar(s *State) *Evaluation {
-	all := s.Feed.ValidationSums
-	sumsOf := func(i int) (sums []float64) {
-		for _, sum := range all[t.metrics[i].lo-t.metrics[i].before : t.metrics[i].hi] {
-			sums = append(sums, float64(sum))
-		}
-		return sums
-	}
-	bad := slices.Repeat([]bool{math.IsNaN(float64(all[0]))}, len(t.metrics))
-	return t.evaluationOf(sumsOf, s.Feed.ValidationSamples, t.Trained.Penalty(s.params), bad)
 }
 
 // endOf is task.Task.EpochEnd for a state whose last update has ended an epoch. With a feed, all that is known of the

@@ -136,7 +136,7 @@ func (w *worker) flush(params []float32) (done int, err error) {
 		w.ws.Select(first, first+w.current.batch.N)
 		w.recordPass(0, 0)
 		if w.virtual != nil {
-			w.hashSamples(&w.virtual.hash)
+			w.engine.passes.hashResults(w, &w.virtual.hash)
 		}
 		w.endUnit(unit)
 	}

@@ -36,10 +36,10 @@ func (a *Attempt) setExponents(t *Task, state exponents) {
 	a.unguessed = state
 	for i, e := range state.grad {
 		switch {
-		case e == exact.MinExponent && (t.Program != nil || i < len(t.Trained.Tensors())):
-			a.GradExps[i] = guessedExponent
-		case e == exact.MinExponent:
+		case e == exact.MinExponent && a.round != nil && i >= len(t.Trained.Tensors()):
 			a.GradExps[i] = guessedMoment
+		case e == exact.MinExponent:
+			a.GradExps[i] = guessedExponent
 		case a.round != nil && a.Step < earlySteps:
 			a.GradExps[i] = min(e+earlyHeadroom, exact.NonFinite)
 		}

@@ -92,9 +92,7 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 	if HasExchanges(t, a) {
 		b = c.exchanges.append(b)
 	}
-	if a.program != nil {
-		b = appendTrailers(b, c.trailers)
-	}
+	b = t.trainer.appendResults(b, a, &c)
 	if len(t.tables()) > 0 {
 		b = c.Rows.attach(b)
 	}
@@ -203,8 +201,8 @@ func (h *header) overflowClaim(rank int) (c claim, reported bool) {
 func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 	c.MaxElements, c.MaxHeader = SumLen(t), max(t.headerLen(Update), t.headerLen(Evaluate))
 	c.MaxHeader, c.SplitHeaders = c.MaxHeader+int(t.attachedLen()), len(t.tables()) > 0
-	if t.Program != nil {
-		c.MaxHeader, c.SplitHeaders = c.MaxHeader+t.trailersLen(), true
+	if results := t.messages.resultBytes; results > 0 {
+		c.MaxHeader, c.SplitHeaders = c.MaxHeader+results, true
 	}
 	if t.mayExchange() {
 		message, vector := t.exchangeSizes()
@@ -217,7 +215,7 @@ func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 // The divisor follows from the plan, so that a total can be divided before all headers have arrived. If the ranks loaded different
 // samples, Judge ends the run.
 func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums) {
-	prepareMean(t, op, a, s, a.divisor(t))
+	prepareMean(t, op, a, s, t.scheme.divisor(t, a))
 	if !t.hasVirtualWorkers(a) {
 		return
 	}

@@ -84,7 +84,7 @@ func finalState(t *testing.T, task *Task) *State {
 }
 
 func (s *State) clone() *State {
-	c := &State{Meta: s.Meta.Clone(), params: slices.Clone(s.params), best: slices.Clone(s.best), inRounds: s.inRounds}
+	c := &State{Meta: s.Meta.Clone(), params: slices.Clone(s.params), best: slices.Clone(s.best), watchedSlots: s.watchedSlots}
 	c.dense, c.denseSlots, c.averaged = s.dense, s.denseSlots, s.averaged
 	for _, v := range s.slots {
 		c.slots = append(c.slots, slices.Clone(v))

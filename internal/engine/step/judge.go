@@ -72,16 +72,10 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	if t.hasCosts(a.Kind) {
 		vd.NextCosts = make([]uint16, UpdateUnits(t, a.Step+1))
 	}
-	if a.program != nil {
-		vd.trailers = make([][]byte, Microbatches(t, a))
-	}
 	hs := make([]header, len(headers))
 	for rank, b := range headers {
 		h := &hs[rank]
-		var err error
-		if a.program != nil {
-			b, err = vd.cutTrailers(b, a.program.TrailerBytes)
-		}
+		b, err := t.trainer.cutResults(b, a, vd)
 		if err == nil && HasExchanges(t, a) {
 			b, err = h.exchanges.cutFrom(b)
 		}
@@ -110,7 +104,7 @@ func Judge(t *Task, a *Attempt, v *view.View, ranges []shard.Range, headers [][]
 	if vd.Fatal != nil || vd.Faults != nil || a.Base && vd.BaseKnown {
 		return vd
 	}
-	vd.Fatal = cmp.Or(j.checkRowGroups(), j.checkBatch(), j.checkSamples(ranges), j.checkProgram())
+	vd.Fatal = cmp.Or(j.checkRowGroups(), j.checkBatch(), j.checkSamples(ranges), t.trainer.checkResults(a, vd))
 	if vd.Fatal != nil {
 		return vd
 	}
@@ -202,12 +196,9 @@ func (j *judge) plannedSamples() (count, idSum uint64) {
 		steps = UpdateSteps(t, a.Step)
 	case t.HasPeriods():
 		steps = uint64(t.scoredSteps(a.Step))
-	case t.validatesStored(a.Kind):
-		batch := t.validationRange(a.validationBatch)
-		id := func(i int) uint64 { return t.Validation.ID(batch.Lo + i) }
-		return uint64(batch.Len()), shard.EvalPlan{N: batch.Len()}.IDSum(id)
 	default:
-		return uint64(t.EvalPlan.N), t.EvalPlan.IDSum(t.Validation.ID)
+		first, plan := t.validationPlan(a.validationBatch)
+		return uint64(plan.N), plan.IDSum(func(i int) uint64 { return t.Validation.ID(first + i) })
 	}
 	for i := range steps {
 		idSum += t.Plan.IDSum(a.Step+i, t.Train.ID)
@@ -247,7 +238,7 @@ func (j *judge) listMicrobatches(share shard.Range) (all []microbatch) {
 		for step := a.Step; step < a.Step+UpdateSteps(t, a.Step); step++ {
 			r := t.scheme.share(t, step, a.Unit(place))
 			for mb := r.Lo; mb < r.Hi; mb++ {
-				all = append(all, microbatch{Update, step, mb, nil})
+				all = append(all, microbatch{kind: Update, step: step, index: mb})
 			}
 		}
 	}
@@ -281,7 +272,7 @@ func (j *judge) compareSpotChecks() {
 			}
 			return
 		}
-		vd.SpotChecked = vd.SpotChecked || len(claims) > 1 && t.provesRanks(a)
+		vd.SpotChecked = vd.SpotChecked || len(claims) > 1 && !a.hasIdlePasses
 	}
 }
 
@@ -301,7 +292,7 @@ func (j *judge) resolveDispute(now []claim) {
 		return
 	}
 	// This is an overflow that all ranks confirm, or all were wrong in the same way.
-	hasGradients := a.Dispute.Kind == Update && j.task.provesRanks(a)
+	hasGradients := a.Dispute.Kind == Update && !a.hasIdlePasses
 	vd.SpotChecked = hasGradients && len(now) == v.World()
 	vd.nonfiniteConfirmed = len(now) > 0 && now[0].Digest == notFinite
 }
@@ -356,11 +347,7 @@ func (j *judge) checkExponents() {
 	tensor, badGrad := exact.FirstNonFinite(vd.grad)
 	scalar, badScalar := exact.FirstNonFinite(vd.scalar)
 	fail := func(what string) error {
-		more := " (clip_norm and on_nonfinite: skip help only with rare spikes)"
-		if t.Program != nil { // its data is not checked
-			more = ", or look for NaN and infinite values in the data"
-		}
-		return fmt.Errorf("step %d: the %s is not finite; lower the learning rate%s", a.Step, what, more)
+		return fmt.Errorf("step %d: the %s is not finite; %s", a.Step, what, t.trainer.nonfiniteRemedy())
 	}
 	switch {
 	case a.Overflow != nil && !a.Overflow.sameAs(vd), vd.nonfiniteConfirmed && !badGrad && !badScalar:
@@ -372,7 +359,7 @@ func (j *judge) checkExponents() {
 	case badGrad && a.Kind == Update && t.Job.OnNonfinite == "skip", badScalar && (t.Job.OnNonfinite == "skip" || a.ValidatesBase()):
 		vd.Skip = true
 	case badGrad:
-		vd.nonfinite = fail(t.describeWindow(tensor))
+		vd.nonfinite = fail(t.trainer.describeWindow(t, tensor))
 	case badScalar:
 		vd.nonfinite = fail(t.metrics[scalar].metric.Name)
 	case a.Kind == Update && exact.Overflow(a.GradExps, vd.grad), exact.Overflow(a.ScalarExps, vd.scalar):

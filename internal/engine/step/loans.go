@@ -30,7 +30,9 @@ type LoanRequest struct {
 	Index int
 }
 
-func (r LoanRequest) microbatch() microbatch { return microbatch{r.Kind, r.Step, r.Index, nil} }
+func (r LoanRequest) microbatch() microbatch {
+	return microbatch{kind: r.Kind, step: r.Step, index: r.Index}
+}
 
 // Borrow asks the owner of a shard for the result of [Task.Lend], and passes it to accept. It reports whether accept
 // has returned nil for an answer. It must give up after a short time, and be safe for concurrent use.

@@ -29,7 +29,7 @@ func (s *samples) setMeanSteps(mb microbatch) error {
 	m := &s.masked
 	m.bySample = m.bySample[:0]
 	for _, i := range s.indices {
-		batch := microbatch{mb.kind, mb.step, 0, mb.fed}
+		batch := microbatch{kind: mb.kind, step: mb.step, index: 0, fed: mb.fed}
 		if mb.kind == Evaluate && mb.fed == nil {
 			batch.index = i / s.task.Job.Batch.Global
 		}
@@ -81,7 +81,7 @@ func (m *maskedMean) list(t *Task, batch microbatch) dataset.Dataset {
 	}
 	if batch.kind == Update {
 		for index := range t.Plan.Microbatches(batch.step) {
-			_, m.part = t.samplesOf(microbatch{Update, batch.step, index, nil}, m.part)
+			_, m.part = t.samplesOf(microbatch{kind: Update, step: batch.step, index: index}, m.part)
 			m.indices = append(m.indices, m.part...)
 		}
 		return t.Train

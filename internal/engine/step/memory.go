@@ -56,7 +56,8 @@ func (t *Task) StateBytes() int64 {
 // slotBytes returns the size of the optimizer state.
 func (t *Task) slotBytes() int64 {
 	sparse := int64(t.Trained.NumParams() - t.Trained.NumDenseParams())
-	return 4 * (int64(t.slotLen())*int64(len(t.scheme.slots(t))) + sparse*int64(len(t.tableSlots())))
+	vectors, length := t.trainer.slotShape(t)
+	return 4 * (int64(vectors)*int64(length) + sparse*int64(len(t.tableSlots())))
 }
 
 // Memory returns the memory that training allocates on a node.
@@ -66,11 +67,7 @@ func (t *Task) Memory() Memory {
 	if !t.redrawsStart() {
 		m.Start += 4 * p
 	}
-	if t.Program != nil || t.start != nil && t.start.Inherited > 0 {
-		m.Start += t.slotBytes()
-	} else if t.Optimizer.UsesEMA() {
-		m.Start += 4 * int64(t.Trained.NumDenseParams())
-	}
+	m.Start += t.trainer.nodeBytes(t)
 	var checksums int64
 	for _, table := range t.tables() {
 		checksums += 4 * int64(table.Shape[0])
@@ -79,14 +76,7 @@ func (t *Task) Memory() Memory {
 		m.Copy = m.State + checksums
 	}
 	m.Start += checksums + t.rowSumBytes() + t.exchangeBytes()
-	m.Worker = t.workerBytes(t.fusion())
-	if t.Program != nil {
-		needs := t.Program.Needs()
-		m.Start += needs.Node + needs.Lockstep
-	}
-	if len(t.exchanges) > 0 {
-		m.Lockstep = t.leastWorkers()
-	}
+	m.Worker, m.Lockstep = t.workerBytes(t.fusion()), t.trainer.lockstepWorkers(t)
 	return m
 }
 
@@ -126,21 +116,7 @@ func (t *Task) HeapBytes() int64 {
 
 // workspaceBytes returns the memory of a worker's workspace if it recomputes all activations that it can, and if it recomputes none
 // for passes of the planned length.
-func (t *Task) workspaceBytes(f fusion) (least, most int64) {
-	if t.Program != nil {
-		needs := t.Program.Needs()
-		return needs.Pass + needs.Thread, needs.Pass + needs.Thread
-	}
-	samples, length := t.Plan.Micro, t.longest()
-	if f.microbatches > 0 {
-		samples, length = t.shapeOf(f, max(f.tokens, samples*min(length, t.Trained.InputLen())))
-	}
-	a, b := t.Trained.WorkspaceBytes(samples, length)
-	if t.surveyed.longest > 0 || f.microbatches > 0 {
-		_, b = t.Trained.WorkspaceBytes(t.passShape(f))
-	}
-	return int64(a), int64(max(a, b))
-}
+func (t *Task) workspaceBytes(f fusion) (least, most int64) { return t.trainer.workspaceBytes(t, f) }
 
 // leastWorkerBytes returns the memory of the fewest workers, if they recompute all activations that they can.
 func (t *Task) leastWorkerBytes() int64 {
@@ -184,7 +160,7 @@ func (t *Task) PlanMemory(threads, nodes int, observers int64) MemoryPlan {
 }
 
 func (t *Task) planMemory(threads, nodes int, spare int64) MemoryPlan {
-	a := t.allot(threads, nodes, func() int64 { return spare - t.StateBytes() })
+	a := t.trainer.allot(t, threads, nodes, func() int64 { return spare - t.StateBytes() })
 	least, most := t.workspaceBytes(a.fusion)
 	worker := t.workerBytes(a.fusion) - most + max(least, min(most, int64(a.workspace)))
 	workers := int64(min(a.workers, t.usefulWorkers(threads)))
@@ -271,7 +247,7 @@ func CheckJobMemory(j *job.Job, threads, nodes, world int) error {
 		return nil
 	}
 	t := &Task{Task: *outline}
-	return cmp.Or(t.setScheme(), t.CheckNodes(threads, nodes, world, 0)) // without sync, there always is a scheme
+	return cmp.Or(t.setTrainer(), t.CheckNodes(threads, nodes, world, 0)) // without sync, there always is a scheme
 }
 
 // CheckNodes is CheckMemory for some local nodes of a cluster of the given world size, whose datasets take data bytes.

@@ -146,7 +146,7 @@ func TestAnEngineGivesUpWorkersBeforeItRecomputesAndKeepsItsBits(t *testing.T) {
 	task := testTask(t, testjobs.File{Name: "transformer", Text: []byte(text + "loss: sparse_categorical_crossentropy\n")})
 	m, s := task.Memory(), task.Start()
 	attempt, beside := NextAttempt(task, s), programBytes+m.Copy+m.Sum+m.Mean
-	if a := task.allot(8, 1, func() int64 { return beside + 8*m.Worker }); a.workers != 4 || a.note != "" {
+	if a := task.trainer.allot(task, 8, 1, func() int64 { return beside + 8*m.Worker }); a.workers != 4 || a.note != "" {
 		t.Errorf("for the 4 microbatches that Resident counts: %+v", a)
 	}
 	var want []float64
@@ -160,7 +160,7 @@ func TestAnEngineGivesUpWorkersBeforeItRecomputesAndKeepsItsBits(t *testing.T) {
 		{m.Worker - 1, 1, "computing one at a time, and recomputing the activations that don't fit"},
 		{task.leastWorkerBytes(), 1, "computing one at a time, and recomputing the activations that don't fit"},
 	} {
-		p := NewPool(newEngine(task, 4, task.allot(4, 1, func() int64 { return beside + c.room })))
+		p := NewPool(newEngine(task, 4, task.trainer.allot(task, 4, 1, func() int64 { return beside + c.room })))
 		got := must(p.computeAndWait(t.Context(), attempt, shard.Range{Hi: 4}, s.params))(t).Grad.Memory()
 		p.Close()
 		if want == nil {
@@ -183,7 +183,7 @@ func TestOneLongChatDoesNotMultiplyTheMemoryOfAMicrobatch(t *testing.T) {
 	least, bound := task.workspaceBytes(fusion{})
 	task.surveyed = task.surveyLengths()
 	_, planned := task.workspaceBytes(fusion{})
-	allotted := task.allot(1024, 1, func() int64 { return 1 << 40 }).workspace
+	allotted := task.trainer.allot(task, 1024, 1, func() int64 { return 1 << 40 }).workspace
 	if 3*task.plannedLength() > task.longest() || planned >= bound || planned < least || int64(allotted) != planned {
 		t.Errorf("length %d of %d: %d bytes are planned, between %d and %d, and %d allotted", task.surveyed.longest, task.longest(), planned, least, bound, allotted)
 	}

@@ -59,9 +59,6 @@ func (t *Task) setMetrics() {
 		}
 	}
 	t.addWeightedMetrics()
-	if t.Program != nil { // it adds nothing to these sums
-		t.scalarNames = t.Program.Scalars
-	}
 }
 
 // appliedSamples is the index in State.Running of the second sum of the loss.
@@ -166,10 +163,9 @@ func (t *Task) addToEpoch(s *State, a *Attempt, vd *Verdict) {
 
 // EpochMeans returns the loss and the metrics of the current epoch so far, as Task.Scalars. They are NaN if all its steps were
 // skipped.
-func EpochMeans(t *Task, s *State) (values []report.Number) {
-	if t.Program != nil {
-		return slices.Clone(s.Running)
-	}
+func EpochMeans(t *Task, s *State) []report.Number { return t.trainer.epochMeans(t, s) }
+
+func (*layerTrainer) epochMeans(t *Task, s *State) (values []report.Number) {
 	samples := s.Samples
 	if !t.countsSkipped() {
 		samples = uint64(s.Running[appliedSamples])

@@ -20,9 +20,10 @@ func (t *Task) NotesWithin(ctx context.Context, limit int64) ([]dataset.Note, er
 		notes := []dataset.Note{{Topic: diag.OnSamples, Text: "data: the batches of a feed"}}
 		return append(notes, diag.About(diag.OnWeights, t.startNotes...)...), nil
 	}
-	if t.Program != nil { // it alone knows what the samples mean
-		return []dataset.Note{{Topic: diag.OnSamples, Text: t.PartSizes()}}, nil
-	}
+	return t.trainer.notes(ctx, t, limit)
+}
+
+func (*layerTrainer) notes(ctx context.Context, t *Task, limit int64) ([]dataset.Note, error) {
 	notes, err := t.Describe(t.startNotes, t.from != nil)
 	if err != nil {
 		return nil, err

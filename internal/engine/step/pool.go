@@ -9,7 +9,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
-	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/shard"
 )
@@ -111,11 +110,10 @@ func (p *Pool) Retire() (garbage int) {
 			pages.Release(s.grads)
 			s.virtual = nil
 		}
-		garbage += w.ws.Bytes() + w.program.Bytes()
-		w.ws, w.program = nil, traced.Pass{}
+		garbage += w.ws.Bytes()
+		w.ws = nil
 	}
-	clear(p.engine.runners.byTeam)
-	return garbage
+	return garbage + p.engine.passes.release()
 }
 
 // computeAndWait is the blocking form of Compute. Without exchanges, the caller's goroutine is the first thread.

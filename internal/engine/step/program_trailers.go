@@ -24,12 +24,26 @@ func appendTrailers(header, trailers []byte) []byte {
 	return binary.LittleEndian.AppendUint32(append(header, trailers...), uint32(len(trailers)))
 }
 
-// trailersLen returns the most bytes that appendTrailers adds.
-func (t *Task) trailersLen() int {
-	if t.Program == nil {
-		return 0
+// trailersLen returns the most bytes that appendTrailers adds for some microbatches with trailers of some size.
+func trailersLen(microbatches, size int) int {
+	return microbatches*(trailerLabelLen+size) + trailerLabelLen
+}
+
+func (*programTrainer) appendResults(header []byte, a *Attempt, c *Contribution) []byte {
+	if !a.program.hasSamples() {
+		return header
 	}
-	return t.mostMicrobatches()*(trailerLabelLen+t.Program.Needs().TrailerBytes) + trailerLabelLen
+	return appendTrailers(header, c.trailers)
+}
+
+func (*programTrainer) cutResults(header []byte, a *Attempt, vd *Verdict) (rest []byte, err error) {
+	if !a.program.hasSamples() {
+		return header, nil
+	}
+	if vd.trailers == nil {
+		vd.trailers = make([][]byte, a.program.step.Microbatches())
+	}
+	return vd.cutTrailers(header, a.program.step.TrailerBytes)
 }
 
 var errInvalidTrailers = errors.New("invalid step header: the results of the program are corrupt")
@@ -55,13 +69,13 @@ func (vd *Verdict) cutTrailers(header []byte, size int) (rest []byte, err error)
 	return header[:start], nil
 }
 
-// checkProgram returns an error if the last update has failed, or if a microbatch has no trailer.
-func (j *judge) checkProgram() error {
-	if j.attempt.failure != "" {
-		return errors.New(j.attempt.failure)
+// checkResults returns an error if the last update has failed, or if a microbatch has no trailer.
+func (*programTrainer) checkResults(a *Attempt, vd *Verdict) error {
+	if a.program.failure != "" {
+		return errors.New(a.program.failure)
 	}
-	if i := slices.IndexFunc(j.verdict.trailers, func(trailer []byte) bool { return trailer == nil }); i >= 0 {
-		return fmt.Errorf("step %d: no node has sent the results of microbatch %d", j.attempt.Step, i)
+	if i := slices.IndexFunc(vd.trailers, func(trailer []byte) bool { return trailer == nil }); i >= 0 {
+		return fmt.Errorf("step %d: no node has sent the results of microbatch %d", a.Step, i)
 	}
 	return nil
 }

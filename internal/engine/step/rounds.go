@@ -164,7 +164,9 @@ func (r *rounds) localStep(parallel ParallelFor, rate float64, params, gradient,
 	})
 }
 
-func (*rounds) divisor(t *Task, _ uint64) float64 { return float64(t.Job.Sync.VirtualWorkers) }
+func (*rounds) divisor(t *Task, _ *Attempt) float64 { return float64(t.Job.Sync.VirtualWorkers) }
+
+func (*rounds) gradient([]float32) []float32 { return nil }
 
 // apply is the outer step. Batch statistics are averaged without momentum.
 func (r *rounds) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {

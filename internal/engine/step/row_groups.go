@@ -185,7 +185,7 @@ func (t *Task) readPeriodAhead(a *Attempt, share shard.Range) {
 		return
 	}
 	for place := share.Lo; place < share.Hi; place += t.scoredSteps(a.Step) {
-		current, _ := t.Plan.Upcoming(a.Step, t.shardOf(microbatch{Evaluate, a.Step, a.Unit(place), nil}))
+		current, _ := t.Plan.Upcoming(a.Step, t.shardOf(microbatch{kind: Evaluate, step: a.Step, index: a.Unit(place)}))
 		for _, r := range current {
 			t.Supply.ReadAhead(r.Lo, r.Hi)
 		}

@@ -66,7 +66,7 @@ func TestALoanHasTheWeightsAndTheSkippedRowsOfItsMicrobatch(t *testing.T) {
 	own, borrowed := newSamples(task), newSamples(task)
 	borrowed.loans = &loans{borrow: lendFrom(t, task, slices.Clone[[]byte])}
 	for index := range task.Plan.MaxMicrobatches() {
-		mb := microbatch{Update, 0, index, nil}
+		mb := microbatch{kind: Update, step: 0, index: index}
 		if err := errors.Join(own.load(mb), borrowed.load(mb)); err != nil || borrowed.loans.find(mb) == nil {
 			t.Fatalf("microbatch %d was not borrowed: %v", index, err)
 		}

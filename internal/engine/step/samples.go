@@ -25,6 +25,7 @@ type microbatch struct {
 	step  uint64
 	index int
 	fed   *fedBatch // whose samples it has; nil if it has stored ones
+	batch uint64    // of a validation: see Task.ValidationBatches
 }
 
 // split returns the split that the samples of mb belong to.
@@ -275,9 +276,8 @@ func (t *Task) samplesOf(mb microbatch, list []int) (dataset.Dataset, []int) {
 		return t.Train, t.Plan.Samples(mb.step, mb.index, list)
 	case t.HasPeriods():
 		return t.Train, t.scoredSamples(mb, list)
-	case t.validatesStored(mb.kind):
-		batch := t.validationRange(mb.step)
-		first, plan.N = batch.Lo, batch.Len()
+	default:
+		first, plan = t.validationPlan(mb.batch)
 	}
 	lo, hi := plan.Range(mb.index)
 	list = list[:0]

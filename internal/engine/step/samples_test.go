@@ -56,7 +56,7 @@ func (w *watched) Prefetch(i int) {
 // A dataset gets the list of a microbatch's samples before the first one is read.
 func TestSamplesArePrefetchedBeforeTheyAreRead(t *testing.T) {
 	task, data := imageTask(t, "")
-	at := microbatch{Update, 1, 2, nil}
+	at := microbatch{kind: Update, step: 1, index: 2}
 	data.broken.Store(true) // the first read is the last
 	if err := newSamples(task).load(at); err == nil {
 		t.Fatal("no error")
@@ -93,7 +93,7 @@ func TestPrefetchedSamplesAreReadOnce(t *testing.T) {
 	task, data := imageTask(t, "")
 	w := NewEngine(task, 1).workers[0]
 	w.prefetch = started(t, task)
-	one, two := microbatch{Update, 1, 2, nil}, microbatch{Update, 1, 3, nil}
+	one, two := microbatch{kind: Update, step: 1, index: 2}, microbatch{kind: Update, step: 1, index: 3}
 	w.prefetch.request(one)
 	w.prefetch.request(one)
 	if err := w.load(one); err != nil || w.current.loaded != one {
@@ -103,7 +103,7 @@ func TestPrefetchedSamplesAreReadOnce(t *testing.T) {
 		t.Errorf("%d reads for a microbatch of 5 samples", n)
 	}
 	w.prefetch.request(two)
-	other := microbatch{Evaluate, 2, 0, nil}
+	other := microbatch{kind: Evaluate, step: 2, index: 0}
 	if err := w.load(other); err != nil || w.current.loaded != other { // not what was guessed
 		t.Fatalf("loaded %v: %v", w.current.loaded, err)
 	}
@@ -121,7 +121,7 @@ func TestFailedPrefetchIsRepeatedByTheWorker(t *testing.T) {
 	task, data := imageTask(t, "")
 	w := NewEngine(task, 1).workers[0]
 	w.prefetch = started(t, task)
-	at := microbatch{Update, 0, 0, nil}
+	at := microbatch{kind: Update, step: 0, index: 0}
 	data.broken.Store(true)
 	w.prefetch.request(at)
 	if err := w.load(at); err == nil || !strings.Contains(err.Error(), "bad sector") {
@@ -140,13 +140,13 @@ func TestPrefetchCanBeCancelled(t *testing.T) {
 	task, data := imageTask(t, "")
 	data.gate, data.open = make(chan struct{}), make(chan struct{})
 	r := started(t, task)
-	r.request(microbatch{Update, 0, 0, nil})
+	r.request(microbatch{kind: Update, step: 0, index: 0})
 	<-data.gate
 	data.open <- struct{}{}
 	<-data.gate // the second sample is being read
 	r.cancel()
 	data.open <- struct{}{}
-	if r.await(nil, microbatch{Update, 0, 1, nil}) {
+	if r.await(nil, microbatch{kind: Update, step: 0, index: 1}) {
 		t.Error("it has a microbatch that was not requested")
 	}
 	if n := data.reads.Load(); n != 2 {
@@ -266,7 +266,7 @@ func TestInputTimes(t *testing.T) {
 	}
 
 	// The same samples, prefetched.
-	at := microbatch{Update, 0, 1, nil}
+	at := microbatch{kind: Update, step: 0, index: 1}
 	w.prefetch.request(at)
 	w.prefetch.await(nil, at)
 	f.pool.engine.begin(NextAttempt(task, task.Start()), shard.Range{Hi: 1}, nil)
@@ -293,21 +293,21 @@ func TestOnlyTrainingSamplesAreAugmented(t *testing.T) {
 		}
 		return s
 	}
-	first := microbatch{Update, 0, 0, nil}
+	first := microbatch{kind: Update, step: 0, index: 0}
 	if a, b := read(plain, first), read(task, first); slices.Equal(a.batch.X, b.batch.X) || !slices.Equal(a.batch.IDs, b.batch.IDs) {
 		t.Error("the training samples are not augmented, or are others")
 	}
 	if !slices.Equal(read(task, first).batch.X, read(task, first).batch.X) {
 		t.Error("the same sample of an epoch is augmented in two ways")
 	}
-	held := microbatch{Evaluate, 3, 1, nil}
+	held := microbatch{kind: Evaluate, step: 3, index: 1}
 	if !slices.Equal(read(plain, held).batch.X, read(task, held).batch.X) {
 		t.Error("validation samples are augmented")
 	}
 	seen := map[string]int{} // of sample 7, by epoch
 	for step := range task.TotalSteps() {
 		for mb := range task.Plan.Microbatches(step) {
-			s := read(task, microbatch{Update, step, mb, nil})
+			s := read(task, microbatch{kind: Update, step: step, index: mb})
 			if i := slices.Index(s.batch.IDs, 7); i >= 0 {
 				seen[fmt.Sprint(s.batch.X[i*60:(i+1)*60])]++
 			}

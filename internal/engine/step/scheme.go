@@ -1,19 +1,19 @@
 package step
 
 import (
-	"fmt"
-
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/shard"
 )
 
-// scheme defines how an update is divided into units of work, what a unit contributes to the sum, and how the mean changes the state. All
-// schemes share the rest: the exact sum, the all-reduce, Judge, log entries and checkpoints.
+// scheme defines how an update is divided into units of work, and what a unit contributes to the sum. The task's trainer
+// computes the passes of a unit, and applies the mean. All schemes share the rest: the exact sum, the all-reduce, Judge,
+// log entries and checkpoints.
 //
 //	                 unit of work     it contributes                          steps of an update
 //	exactSteps       microbatch       its gradient                            1
 //	quantizedSteps   virtual worker   its gradient, quantized                 1
 //	rounds           virtual worker   its change of the weights, quantized    up to local_steps
+//	programSteps     microbatch       its terms of the program's sums         1
 //
 // A unit's contribution is a function of the state and the unit's index, so any node can compute it, at any time. A scheme is stateless.
 // Its methods take the task as an argument because copies of a task share the scheme.
@@ -27,52 +27,10 @@ type scheme interface {
 	// compute computes a unit and adds it to the sums of the worker's engine. then is the microbatch that the worker will
 	// probably need afterwards.
 	compute(w *worker, unit int, params []float32, then microbatch) error
-	// divisor returns the number that turns the sum of all units into their mean.
-	divisor(t *Task, first uint64) float64
-	// apply updates the parameters and the optimizer state. It overwrites mean.
-	apply(t *Task, s *State, mean []float32, parallel ParallelFor)
-	// slots returns the names of the vectors of the optimizer state.
-	slots(t *Task) []string
-}
-
-// setScheme sets the scheme, and the windows of the vector that its units sum.
-func (t *Task) setScheme() error {
-	if t.Program != nil {
-		t.setProgramScheme()
-		return nil
-	}
-	for _, length := range t.Trained.Exchanges() {
-		t.exchanges = append(t.exchanges, exchangeSize{Values: length})
-	}
-	end := 0
-	for _, w := range t.Trained.Tensors() {
-		start := end
-		if !w.Sparse { // a sparse table has a grid, but no elements in the vector
-			end += w.Len
-		}
-		t.windows = append(t.windows, exact.Window{Lo: start, Hi: end})
-	}
-	if err := t.checkAttachedLen(); err != nil {
-		return err
-	}
-	switch s := t.Job.Sync; {
-	case s == nil:
-		t.scheme = exactSteps{}
-	case s.LocalSteps <= 1 && s.VirtualWorkers == t.Job.Batch.Microbatches(): // the default, which suits a set smaller than a batch too
-		t.scheme = quantizedSteps{}
-	case s.VirtualWorkers < 1 || s.VirtualWorkers > t.Plan.MaxMicrobatches():
-		return t.Job.Blame("sync.virtual_workers", fmt.Errorf("got %d, but with %d training samples a step has only %d microbatches (use 1 to %[3]d, or reduce batch.microbatch)",
-			s.VirtualWorkers, t.Plan.N, t.Plan.MaxMicrobatches()))
-	case s.LocalSteps <= 1:
-		t.scheme = quantizedSteps{}
-	default:
-		r, err := newRounds(t)
-		if err != nil {
-			return t.Job.Blame("sync.local_steps", err)
-		}
-		t.scheme, t.windows = r, append(t.windows, r.moments.windows()...)
-	}
-	return nil
+	// divisor returns the number that turns the sum of all units of an attempt into their mean.
+	divisor(t *Task, a *Attempt) float64
+	// gradient returns such a mean if it is the gradient of the parameters, and otherwise nil.
+	gradient(mean []float32) []float32
 }
 
 // UpdateSteps returns the number of steps of the update that starts at step first: 1, or the length of a round.
@@ -98,8 +56,11 @@ func SumLen(t *Task) int {
 	return t.windows[len(t.windows)-1].Hi
 }
 
+// SumWindows returns the parts of that sum that have their own grids, not a copy.
+func SumWindows(t *Task) []exact.Window { return t.windows }
+
 // ExchangedLen is SumLen, plus an estimate of the elements that take as long to send as the rows of the sparse tables.
-func ExchangedLen(t *Task) int { return SumLen(t) + t.ExchangedParams() - t.GradientLen() }
+func ExchangedLen(t *Task) int { return SumLen(t) + t.ExchangedParams() - t.Trained.NumDenseParams() }
 
 // maxUpdateSamples returns the largest number of samples of an update.
 func (t *Task) maxUpdateSamples() int {
@@ -129,18 +90,6 @@ func (t *Task) maxUnits() int {
 	return MostUnits(t)
 }
 
-// mostMicrobatches returns the largest number of microbatches that an attempt with exchanges or trailers may have.
-func (t *Task) mostMicrobatches() int {
-	if t.Program == nil {
-		return t.maxUnits()
-	}
-	samples := min(t.EvalPlan.N, t.ValidationBatches().Micro)
-	if t.Feed.Validation {
-		samples = t.Feed.LargestBatch
-	}
-	return max(t.maxUnits(), shard.EvalPlan{N: samples, Micro: t.Plan.Micro}.Microbatches())
-}
-
 // plannedCount returns the number of samples in steps [first, first+steps).
 func (t *Task) plannedCount(first, steps uint64) (n uint64) {
 	for step := first; step < first+steps; step++ {
@@ -152,7 +101,7 @@ func (t *Task) plannedCount(first, steps uint64) (n uint64) {
 // firstMicrobatch returns the first microbatch of a unit in a step, or the zero value if it has none.
 func (t *Task) firstMicrobatch(k Kind, step uint64, unit int) microbatch {
 	if k != Update {
-		return microbatch{k, step, unit, nil}
+		return microbatch{kind: k, step: step, index: unit}
 	}
 	if step < t.TotalSteps() && unit < t.scheme.units(t, step) {
 		return firstOf(step, t.scheme.share(t, step, unit))
@@ -173,7 +122,7 @@ func firstOf(step uint64, r shard.Range) microbatch {
 	if r.Len() == 0 {
 		return microbatch{}
 	}
-	return microbatch{Update, step, r.Lo, nil}
+	return microbatch{kind: Update, step: step, index: r.Lo}
 }
 
 // microbatchesOf returns the microbatches of a step that belong to the given units.
@@ -187,29 +136,19 @@ func (t *Task) microbatchesOf(step uint64, units shard.Range) shard.Range {
 // hasVirtualWorkers reports whether the units of an attempt are virtual workers, not microbatches.
 func (t *Task) hasVirtualWorkers(a *Attempt) bool { return a.Kind == Update && t.Job.Sync != nil }
 
-// describeWindow names the content of a window of the sum, for error messages.
-func (t *Task) describeWindow(i int) string {
-	if t.Program != nil {
-		return "gradient of " + t.Program.Windows[i].Name
-	}
-	tensors := t.Trained.Tensors()
-	r, inRounds := t.scheme.(*rounds)
-	switch {
-	case !inRounds:
-		return "gradient of " + tensors[i].Name
-	case i < len(tensors):
-		return "change of " + tensors[i].Name
-	}
-	return "second moment of " + r.moments[i-len(tensors)].Name
+// microbatchUnits provides the methods of the schemes whose units are the microbatches of one step.
+type microbatchUnits struct{}
+
+func (microbatchUnits) units(t *Task, step uint64) int { return t.Plan.Microbatches(step) }
+
+func (microbatchUnits) share(_ *Task, _ uint64, unit int) shard.Range {
+	return shard.Range{Lo: unit, Hi: unit + 1}
 }
 
-// exactSteps is the scheme of jobs without sync: each step sums the gradients of its microbatches at full precision.
-type exactSteps struct{ everyStep }
-
-func (exactSteps) units(t *Task, step uint64) int { return t.Plan.Microbatches(step) }
-
-func (exactSteps) share(_ *Task, _ uint64, unit int) shard.Range {
-	return shard.Range{Lo: unit, Hi: unit + 1}
+// exactSteps is the scheme of layers without sync: each step sums the gradients of its microbatches at full precision.
+type exactSteps struct {
+	microbatchUnits
+	everyStep
 }
 
 func (exactSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
@@ -234,7 +173,14 @@ type everyStep struct{}
 
 func (everyStep) steps(*Task, uint64) int { return 1 }
 
-func (everyStep) divisor(t *Task, step uint64) float64 { return float64(t.expectedCount(step)) }
+func (everyStep) divisor(t *Task, a *Attempt) float64 {
+	if a.Fed != nil {
+		return float64(a.Fed.Samples)
+	}
+	return float64(t.expectedCount(a.Step))
+}
+
+func (everyStep) gradient(mean []float32) []float32 { return mean }
 
 func (everyStep) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
 	u := t.Optimizer.Begin(t.rate(s, s.Step), s.params[:s.dense], mean, s.slots[:s.denseSlots], s.Inherited+s.Step)

@@ -64,12 +64,11 @@ func (t *Task) frozenNames() (names map[string]bool, size int64) {
 	return names, size
 }
 
-func (t *Task) slotTensors(s *State) (all []checkpoint.Tensor) {
-	if t.Program != nil {
-		_, others := task.ProgramTensors(t.Program, s.ofProgram())
-		return others
-	}
-	for i, name := range ruleSlots(t.scheme.slots(t), t.Optimizer) {
+// slotTensors lists the optimizer state under its names in a checkpoint.
+func (t *Task) slotTensors(s *State) []checkpoint.Tensor { return t.trainer.slotTensors(t, s) }
+
+func (l *layerTrainer) slotTensors(t *Task, s *State) (all []checkpoint.Tensor) {
+	for i, name := range ruleSlots(l.scheme.slots(t), t.Optimizer) {
 		for _, x := range t.Trained.Tensors() {
 			if !x.Sparse {
 				all = append(all, slotTensor(name, x, s.slots[i][x.Off:]))
@@ -136,7 +135,7 @@ func overwrite(t *Task, s *State, snap *checkpoint.Snapshot, fillState func(dst,
 	if err := json.Unmarshal(snap.Meta, &m); err != nil {
 		return fmt.Errorf("meta.json: %w", err)
 	}
-	if err := t.checkProgramMeta(&m); err != nil {
+	if err := t.trainer.checkMeta(t, &m); err != nil {
 		return fmt.Errorf("meta.json: %w", err)
 	}
 	s.setMeta(m)

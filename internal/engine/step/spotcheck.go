@@ -72,7 +72,7 @@ func (w *worker) unitDigest() uint64 {
 // exchanges. It is notFinite if one of the first three is NaN or infinite.
 func (w *worker) digest() uint64 {
 	w.hash = sampleHash{}
-	w.hashSamples(&w.hash)
+	w.engine.passes.hashResults(w, &w.hash)
 	if w.current.loaded.kind != Update {
 		return w.hash.with(nil)
 	}
@@ -82,25 +82,6 @@ func (w *worker) digest() uint64 {
 	}
 	w.fillSparse()
 	return w.hash.with(w.grads)
-}
-
-// hashSamples adds the losses and metrics of the current microbatch to h.
-func (w *worker) hashSamples(h *sampleHash) {
-	if w.task.Program != nil {
-		h.sum = kernel.CRC32C(h.sum, w.trailer)
-		return
-	}
-	h.add(w.ws.Losses())
-	for _, m := range w.task.metricsOf(w.current.loaded.kind)[1:] {
-		if m.weighted { // it has the terms of an earlier one
-			continue
-		}
-		h.add(w.ws.MetricValues(m.index))
-		for _, mark := range w.ws.Marks(m.index) {
-			h.mark = [2]float64{float64(mark.Sum), mark.Value}
-			h.add(h.mark[:])
-		}
-	}
 }
 
 // with returns the digest of the samples' losses and metrics together with a vector.

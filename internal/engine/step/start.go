@@ -3,7 +3,6 @@ package step
 import (
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -28,8 +27,9 @@ func (t *Task) initStart(fill transfer) error {
 		}
 		return nil
 	}
-	if t.Program != nil && t.from.Transition > 0 { // each epoch resets the metrics to those of the initial state
-		return errors.New("fork: a traced step cannot start from a checkpoint (call fit again with the trained model)")
+	inherits, err := t.trainer.inheritSlots(t, s, t.from)
+	if err != nil {
+		return fmt.Errorf("fork: %w", err)
 	}
 	if err := fill(&t.Task, s.params, t.from.Model); err != nil {
 		return fmt.Errorf("fork: %w (to load only the matching layers, use weights: {from: RUN, skip_mismatch: true} in the job instead of --fork)", err)
@@ -38,10 +38,6 @@ func (t *Task) initStart(fill transfer) error {
 	from.Sums = nil
 	from.Model = t.ModelTensors(s.params)
 	t.indexBase(&from)
-	inherits := t.sharesDefinitions(&from) && tensors.CopyToZeros(t.slotTensors(s), from.State) == nil
-	if !inherits && t.Program != nil {
-		return errors.New("fork: the checkpoint lacks the state of the job's program")
-	}
 	if !inherits { // a different optimizer starts from zero
 		s.clearSlots(t)
 		from.State = nil
@@ -59,12 +55,16 @@ func (t *Task) initStart(fill transfer) error {
 		from.State = append(t.slotTensors(s), s.rawTensors()...)
 	}
 	if inherits && len(s.slots) > 0 && t.inheritsSteps() {
-		var err error
 		if s.Inherited, err = optimizerSteps(t.from); err != nil {
 			return fmt.Errorf("fork: %w", err)
 		}
 	}
 	return nil
+}
+
+// copySlots copies the optimizer state of a checkpoint to a new state, and reports whether it suits the task.
+func (t *Task) copySlots(s *State, from *checkpoint.Snapshot) bool {
+	return t.sharesDefinitions(from) && tensors.CopyToZeros(t.slotTensors(s), from.State) == nil
 }
 
 // sharesDefinitions reports whether a checkpoint's job has the same definitions, which give an optimizer state its

@@ -43,8 +43,7 @@ type State struct {
 
 	updater *traced.Updater // the memory of a program's updates; nil before the first
 
-	hasProgram bool // units of work may depend on all vectors
-	inRounds   bool // units of work also depend on the second moment
+	watchedSlots []int // the slots on which units of work depend, so that each WatchSum covers them
 }
 
 // Params returns the parameters, not a copy: all tensors that training can change. See also [ModelParams].
@@ -101,19 +100,15 @@ func (m *Meta) SavedEpoch() int {
 
 // NewState returns the state at version 0, with all vectors zero.
 func NewState(t *Task) *State {
-	s := &State{dense: t.Trained.NumDenseParams(), denseSlots: len(t.scheme.slots(t)), averaged: t.averagedTensors()}
+	s := &State{dense: t.Trained.NumDenseParams(), averaged: t.averagedTensors()}
+	s.denseSlots, _ = t.trainer.slotShape(t)
 	s.allocate(t)
-	_, s.inRounds = t.scheme.(*rounds)
-	s.hasProgram = t.Program != nil
 	s.Meta = Meta{
 		Next:     Update,
 		GradExps: exact.StartExponents(len(t.windows)), TrainExps: t.startExponents(Update),
-		EvalExps: t.startExponents(Evaluate), Running: make([]report.Number, t.numSums(Update)),
-		History: []report.Epoch{},
+		EvalExps: t.startExponents(Evaluate), History: []report.Epoch{},
 	}
-	if t.Program != nil { // its last logs
-		s.Running = make([]report.Number, len(t.scalarNames))
-	}
+	t.trainer.initState(t, s)
 	return s
 }
 
@@ -131,21 +126,14 @@ func (s *State) allocate(t *Task) {
 // clearSlots replaces the optimizer state by new vectors of zeros, which use no memory until they are written.
 func (s *State) clearSlots(t *Task) {
 	s.slots = nil
-	for range s.denseSlots {
-		s.slots = append(s.slots, pages.Float32s(t.slotLen()))
+	vectors, length := t.trainer.slotShape(t)
+	for range vectors {
+		s.slots = append(s.slots, pages.Float32s(length))
 	}
 	for range t.tableSlots() {
 		s.slots = append(s.slots, pages.Float32s(len(s.params)-s.dense))
 	}
 	s.findTables(t)
-}
-
-// slotLen returns the length of each vector of the optimizer state, apart from those of the sparse tables.
-func (t *Task) slotLen() int {
-	if t.Program != nil {
-		return t.Program.OthersLen()
-	}
-	return t.Trained.NumDenseParams()
 }
 
 // findTables sets the tables to their parts of the vectors.

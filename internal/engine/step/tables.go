@@ -177,7 +177,7 @@ func CompleteReduce(t *Task, a *Attempt, c Contribution, headers [][]byte, total
 		encoded = nil
 	}
 	for _, sum := range c.Rows.sums {
-		mean, ints := sum.Finish(encoded, t.scheme.divisor(t, a.Step), parallel)
+		mean, ints := sum.Finish(encoded, t.scheme.divisor(t, a), parallel)
 		r.Mean.Tables, r.Total = append(r.Mean.Tables, mean), r.Total+ints
 	}
 	return r

@@ -29,9 +29,10 @@ type Task struct {
 	baseIndex       pieces.Index         // of the frozen tensors of a fork; may be nil
 	earlierSteps    uint64               // of the nights before this one: see stepKey
 	surveyed        survey               // the result of surveyLengths, if planLength needs it
-	scheme          scheme               // how updates are computed
+	trainer         trainer              // what trains: layers or a program
+	scheme          scheme               // how an update is divided into units of work
 	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
-	exchanges       []exchangeSize       // of the layers in an update
+	messages        messageLimits        // of the trainer
 	metrics         []summedMetric       // loss, scalar metrics and confusion matrices, with their sums in evaluation
 	trainMetrics    []summedMetric       // loss and scalar metrics, with their sums in training
 	scalarNames     []string             // names of the loss and the scalar metrics
@@ -49,7 +50,7 @@ func ForEvaluation(j *job.Job, train, test dataset.Dataset) (*Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Task{Task: *built, scheme: exactSteps{}}
+	t := &Task{Task: *built, trainer: &layerTrainer{scheme: exactSteps{}}, scheme: exactSteps{}}
 	t.setMetrics()
 	return t, nil
 }
@@ -87,7 +88,7 @@ func (t *Task) startingFrom(from *checkpoint.Snapshot, fill transfer) (*Task, er
 	return taskOf(*built, from, fill)
 }
 
-// stateless adds the fingerprint of the data, the scheme and the metrics to a task.
+// stateless adds the fingerprint of the data, the trainer and the metrics to a task.
 func stateless(built task.Task, from *checkpoint.Snapshot) (*Task, error) {
 	t := &Task{Task: built, canonical: built.Job.Canonical(), from: from}
 	t.dataFingerprint = t.fingerprintData()
@@ -95,7 +96,7 @@ func stateless(built task.Task, from *checkpoint.Snapshot) (*Task, error) {
 		return nil, err
 	}
 	t.setMetrics()
-	if err := t.setScheme(); err != nil {
+	if err := t.setTrainer(); err != nil {
 		return nil, err
 	}
 	t.preprocessing = t.Preprocessing().Encode()

@@ -129,7 +129,7 @@ func TestThreadsThatShareLoadingReportTheFirstBrokenSample(t *testing.T) {
 	task := layerTask(t, []job.Section{nn.NewFlatten(), nn.NewDense(3, "softmax")})
 	threads := team.New(team.Config{Threads: 3, CPUs: 3, NoSpin: true})
 	defer threads.Close()
-	s, mb := newSamples(task), microbatch{Update, 0, 0, nil}
+	s, mb := newSamples(task), microbatch{kind: Update, step: 0, index: 0}
 	s.shareAfter = 0
 	s.helpers.Store(threads.Submitter(0))
 	s.plan(mb)

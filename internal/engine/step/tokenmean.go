@@ -16,7 +16,7 @@ type weightMean struct {
 
 // normalize divides the weights of a microbatch by the mean.
 func (m *weightMean) normalize(t *Task, mb microbatch, weights []float32) {
-	if first := (microbatch{mb.kind, mb.step, 0, nil}); m.of != first {
+	if first := (microbatch{kind: mb.kind, step: mb.step, index: 0}); m.of != first {
 		m.of, m.value = first, m.compute(t, first)
 	}
 	for j, w := range weights {

@@ -77,11 +77,11 @@ func (t *Task) virtualLengths() (result, gradient, second int) {
 // may be w.grads. If complete is not nil, it is called with each range of sum that is final: whole tensors, from the last to the first.
 func (w *worker) shareGradient(step uint64, share shard.Range, then microbatch, params, sum []float32, complete func(lo, hi int)) (samples int, err error) {
 	for mb := share.Lo; mb < share.Hi; mb++ {
-		next, last := microbatch{Update, step, mb + 1, nil}, mb+1 == share.Hi
+		next, last := microbatch{kind: Update, step: step, index: mb + 1}, mb+1 == share.Hi
 		if last {
 			next = then
 		}
-		err := w.pass(microbatch{Update, step, mb, nil}, next, params, false, func(lo int, g []float32) {
+		err := w.pass(microbatch{kind: Update, step: step, index: mb}, next, params, false, func(lo int, g []float32) {
 			w.injectFault(lo, g)
 			if part := sum[lo : lo+len(g)]; len(g) > 0 && &part[0] != &g[0] {
 				accumulate(w.parallel, part, g, mb == share.Lo)
@@ -94,7 +94,7 @@ func (w *worker) shareGradient(step uint64, share shard.Range, then microbatch, 
 			return 0, err
 		}
 		w.accumulateRows()
-		w.hashSamples(&w.virtual.hash)
+		w.engine.passes.hashResults(w, &w.virtual.hash)
 		samples += w.current.batch.N
 	}
 	return samples, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -22,31 +23,34 @@ func (t *Task) LacksWeights() bool { return t.Job.Weights != nil && t.from == ni
 // LoadWeights returns a task that starts from the weights in a file, loaded as the job's weights section specifies. Layers without
 // weights in the file are randomly initialized. [Task.Notes] reports what was loaded.
 func (t *Task) LoadWeights(path string) (*Task, error) {
-	all, notes, err := t.ReadWeights(path)
+	start, notes, err := t.trainer.readStart(t, path)
 	if err != nil {
 		return nil, err
 	}
-	initial := t.initial()
-	if t.Program != nil {
-		initial = NewState(t)
-		if err := task.ReadProgramTensors(path, t.slotTensors(initial)); err != nil {
-			return nil, t.Job.Blame("weights.from", err)
-		}
-	} else if w := t.Job.Weights; w != nil && w.OptimizerStep > 0 {
-		initial = NewState(t)
-		initial.Inherited = uint64(w.OptimizerStep)
-		if err := task.ReadOptimizerState(path, t.inheritedSlots(initial)); err != nil {
-			return nil, t.Job.Blame("weights.optimizer_step", err)
-		}
-	}
-	start := Snapshot(t, initial)
-	start.Model, start.State = all, t.slotTensors(initial) // without the raw weights of use_ema
 	loaded, err := t.startingFrom(start, (*task.Task).TakeTensors)
 	if err != nil {
 		return nil, err
 	}
 	loaded.startNotes = notes
 	return loaded, nil
+}
+
+func (*layerTrainer) readStart(t *Task, path string) (*checkpoint.Snapshot, []dataset.Note, error) {
+	all, notes, err := t.ReadWeights(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	initial := t.initial()
+	if w := t.Job.Weights; w != nil && w.OptimizerStep > 0 {
+		initial = NewState(t)
+		initial.Inherited = uint64(w.OptimizerStep)
+		if err := task.ReadOptimizerState(path, t.inheritedSlots(initial)); err != nil {
+			return nil, nil, t.Job.Blame("weights.optimizer_step", err)
+		}
+	}
+	start := Snapshot(t, initial)
+	start.Model, start.State = all, t.slotTensors(initial) // without the raw weights of use_ema
+	return start, notes, nil
 }
 
 // inheritedSlots lists the part of a state that weights.optimizer_step loads: that of the job's optimizers, for the
@@ -64,8 +68,10 @@ func (t *Task) inheritedSlots(s *State) []checkpoint.Tensor {
 // StartsTrained reports whether the initial weights can already do the task, as those of a fork, a language model or a classifier that
 // keeps its head. A new head is recognized by its values, which are those that the seed draws, so the answer is the same for a task that
 // was rebuilt from the stored initial state. It is false as long as the task [Task.LacksWeights].
-func (t *Task) StartsTrained() bool {
-	if t.from == nil || t.Program != nil || t.HasPeriods() { // the scores of a period need no base
+func (t *Task) StartsTrained() bool { return t.trainer.startsTrained(t) }
+
+func (*layerTrainer) startsTrained(t *Task) bool {
+	if t.from == nil || t.HasPeriods() { // the scores of a period need no base
 		return false
 	}
 	if t.Job.Weights == nil || t.Job.Pretrained != nil && t.PredictsTokens() { // nothing is drawn, and the head may be large

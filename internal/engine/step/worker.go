@@ -11,7 +11,6 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/engine/rowsum"
-	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -43,11 +42,7 @@ type worker struct {
 	checking   bool        // computing only for a digest: nothing is added to the sums
 	parallel   ParallelFor // runs on the idle threads
 
-	// With a program.
-	program     traced.Pass
 	team        kernel.Team // of the thread that runs the worker now; nil if no others help
-	trailer     []byte      // of the last pass
-	trailers    []byte      // of the attempt so far: see appendTrailer
 	isCancelled func() bool // any thread may call it
 
 	gradReady   func(lo int, g []float32)         // the backward pass calls it with each part of the gradient that is final
@@ -84,7 +79,7 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 	}
 	for range max(1, a.fusion.microbatches) {
 		s := &slot{current: newSamples(t)}
-		if !a.noGradients && (t.Program == nil || index == 0) { // other workers of a program may never train
+		if !a.noGradients && (!a.lazyGradients || index == 0) {
 			s.grads, s.virtual = pages.Float32s(t.GradientLen()), newVirtualMemory(t)
 		}
 		s.current.loans = &e.loans
@@ -100,7 +95,7 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 		w.work.Add(1)
 		return w.ctx.Err() != nil
 	}
-	if len(t.exchanges) > 0 {
+	if t.mayExchange() {
 		w.ws.Exchange = w.exchange
 	}
 	w.gradReady = func(lo int, g []float32) {
@@ -126,7 +121,7 @@ func (w *worker) setSubmitter(s *team.Submitter) {
 func (w *worker) begin(a *Attempt) {
 	w.count, w.idSum, w.sentParts, w.meter.attempt = 0, 0, 0, a
 	w.fused.units, w.fused.filled = w.fused.units[:0], 0
-	w.wait.spent, w.trailers = 0, w.trailers[:0]
+	w.wait.spent = 0
 	w.found.reset()
 	w.meter.done.Store(0)
 	w.meter.running.Store(0)
@@ -232,37 +227,13 @@ func (w *worker) pass(mb, then microbatch, params []float32, bands bool, ready f
 	}
 	loaded := w.backboneClock()
 	w.sparse = w.sparse[:0]
-	w.lockstep.begin(w.attempt.recordFor(w.checking), w.task.exchanges)
-	var err error
-	if w.task.Program != nil {
-		err = w.runProgram(ready)
-	} else {
-		err = w.runLayers(params, bands, ready)
-	}
-	if err != nil {
+	if err := w.engine.passes.run(w, params, bands, ready); err != nil {
 		return err
 	}
 	if w.lockstep.record != nil {
 		w.noteParts()
 	}
 	w.recordPass(began, loaded)
-	return nil
-}
-
-// runLayers computes the current microbatch with the model. The arguments are those of pass.
-func (w *worker) runLayers(params []float32, bands bool, ready func(lo int, g []float32)) error {
-	mb := w.current.loaded
-	train := mb.kind == Update
-	w.ws.Forward(params, &w.current.batch, nn.Key{Seed: w.task.Job.Seed, Step: w.task.stepKey(mb.step)}, train)
-	if train {
-		w.ws.BackwardInParts(params, w.grads, bands, ready)
-	}
-	if w.ws.Aborted() {
-		return context.Cause(w.ctx)
-	}
-	if train {
-		w.injectRowFault()
-	}
 	return nil
 }
 
@@ -274,7 +245,7 @@ func (w *worker) recordPass(began, loaded time.Duration) {
 	}
 	if !w.checking && !w.current.isEmpty {
 		w.count += uint64(w.current.batch.N)
-		w.addScalars(w.attempt)
+		w.engine.passes.addResults(w)
 	}
 	w.noteSpotCheck(w.attempt)
 	w.work.Add(1)
@@ -315,27 +286,6 @@ func (w *worker) noteExcess(excess int) {
 		w.engine.overflowMu.Lock()
 		defer w.engine.overflowMu.Unlock()
 		w.excess = max(w.excess, excess)
-	}
-}
-
-// addScalars adds losses and metrics, rounded to their grids.
-func (w *worker) addScalars(a *Attempt) {
-	if w.task.Program != nil {
-		return
-	}
-	s := w.scalars[a.Kind]
-	w.excess = max(w.excess, s.Add(0, w.ws.Losses()))
-	for i, m := range w.task.metricsOf(a.Kind)[1:] {
-		if m.weighted {
-			w.addWeighted(s, i+1, m)
-			continue
-		}
-		w.excess = max(w.excess, s.Add(i+1, w.ws.MetricValues(m.index)))
-		for _, mark := range w.ws.Marks(m.index) {
-			if own := mark.Sum - m.before; own >= 0 && own < m.hi-m.lo {
-				w.excess = max(w.excess, s.Put(i+1, own, mark.Value))
-			}
-		}
 	}
 }
 

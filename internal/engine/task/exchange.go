@@ -13,13 +13,5 @@ func (t *Task) UsualRowElements() (n int) {
 // sparse tables, that is the number of trained parameters.
 func (t *Task) ExchangedParams() int {
 	// A row is sent once, with about a third of the bytes that its weights would take in the two phases of an all-reduce.
-	return t.GradientLen() + t.UsualRowElements()/3
-}
-
-// GradientLen returns the number of elements in the gradient of a microbatch, without the sparse tables.
-func (t *Task) GradientLen() int {
-	if t.Program != nil {
-		return t.Program.GradientLen()
-	}
-	return t.Trained.NumDenseParams()
+	return t.Trained.NumDenseParams() + t.UsualRowElements()/3
 }

@@ -142,8 +142,8 @@ func (t *Task) Runnable(params []float32) (*Task, []float32) {
 // WithTensors is like Runnable for the tensors of a checkpoint. See [tensors.Load]. The model is frozen, unless it has moving
 // statistics, which package diagnose compares with those of a batch.
 func (t *Task) WithTensors(src []checkpoint.Tensor) (_ *Task, params []float32, err error) {
-	if t.Program != nil {
-		return t, nil, ErrTraced
+	if err := t.CheckIsModel(); err != nil {
+		return t, nil, err
 	}
 	whole, spec := *t, t.spec
 	spec.HoldFrozen, spec.Frozen = true, !slices.ContainsFunc(t.Model.Tensors(), func(x nn.Tensor) bool { return x.Use == nn.Statistic })

@@ -8,9 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/program"
-	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/internal/format/field"
 	"github.com/dlnode/dlnode/internal/recipe"
@@ -23,8 +21,16 @@ import (
 // saving and copying a state are the same as for any other model. Nothing may compute it.
 
 // ErrTraced is returned for any use of a model with a program, other than training.
-var ErrTraced = errors.New("this model is a traced Keras step, which dlnode can only train; " +
-	"evaluate, predict and export with the Keras model, which fit has given the trained weights")
+var ErrTraced = errors.New("this model is a traced step, which dlnode can only train; " +
+	"evaluate, predict and export with the model in Python, which has received the trained weights")
+
+// CheckIsModel returns ErrTraced if the task has a program. Only a request that must then be refused calls it.
+func (t *Task) CheckIsModel() error {
+	if t.Program != nil {
+		return ErrTraced
+	}
+	return nil
+}
 
 // weightsOnly is the one layer of such a model.
 type weightsOnly struct {
@@ -96,7 +102,7 @@ func (t *Task) compileProgram() error {
 			SampleLen:   t.Train.Info().InputLen(),
 			Microbatch:  t.Plan.Micro,
 			Batch:       t.Plan.Global,
-			LargestTest: t.ValidationBatches().Micro,
+			LargestTest: t.TestBatches().Micro,
 			LargestFed:  t.Feed.LargestBatch,
 		})
 		if err != nil {
@@ -104,7 +110,7 @@ func (t *Task) compileProgram() error {
 		}
 	}
 	training := shard.EvalPlan{N: t.Plan.N, Micro: t.Plan.Global}
-	return cmp.Or(t.checkSteps(program.Train, training), t.checkSteps(program.Test, t.ValidationBatches()))
+	return cmp.Or(t.checkSteps(program.Train, training), t.checkSteps(program.Test, t.TestBatches()))
 }
 
 func (t *Task) checkSteps(kind program.Kind, batches shard.EvalPlan) error {
@@ -116,23 +122,23 @@ func (t *Task) checkSteps(kind program.Kind, batches shard.EvalPlan) error {
 	return nil
 }
 
-// ValidationBatches divides the stored validation samples into the batches of a program's test step.
-func (t *Task) ValidationBatches() shard.EvalPlan {
+// TestBatches divides the stored validation samples into the batches of a program's test step.
+func (t *Task) TestBatches() shard.EvalPlan {
 	return shard.EvalPlan{N: t.EvalPlan.N, Micro: cmp.Or(t.Job.Program.ValidationBatch, t.Job.Batch.Global)}
 }
 
-// LogIndex returns the index of a monitored metric in the scalars of the program, or -1.
-func (t *Task) LogIndex(metric string) int {
-	if i := slices.Index(t.Program.Scalars, metric); i >= 0 {
+// ScalarIndex returns the index of a monitored metric in the names of some scalars, or -1.
+func ScalarIndex(scalars []string, metric string) int {
+	if i := slices.Index(scalars, metric); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(t.Program.Scalars, func(log string) bool { return job.FullMetricName(log) == metric })
+	return slices.IndexFunc(scalars, func(log string) bool { return job.FullMetricName(log) == metric })
 }
 
 // checkLogs returns an error if the job monitors something that the program does not report.
 func (t *Task) checkLogs() error {
 	check := func(section, monitor string) error {
-		if t.LogIndex(strings.TrimPrefix(monitor, "val_")) >= 0 {
+		if ScalarIndex(t.Program.Scalars, strings.TrimPrefix(monitor, "val_")) >= 0 {
 			return nil
 		}
 		const text = "the program has no log %q (want %s)"
@@ -158,10 +164,4 @@ func ProgramTensors(p *traced.Program, s traced.State) (weights, others []checkp
 		return named
 	}
 	return list(weightsLayer+"/", p.Weights, s.Weights), list(othersPrefix, p.Others, s.Others)
-}
-
-// readProgramWeights is ReadWeights for a job with a program. The file must have each weight under its own name.
-func (t *Task) readProgramWeights(path string) ([]checkpoint.Tensor, error) {
-	all := tensors.Of(t.Model, "", pages.Float32s(t.Model.NumParams()))
-	return all, t.Job.Blame("weights.from", ReadProgramTensors(path, all))
 }

@@ -38,7 +38,7 @@ type Task struct {
 
 	Feed job.Feed // zero without a feed
 
-	Program *traced.Program // nil unless the job has one: see program.go
+	Program *traced.Program // from which package step makes its trainer; nil for layers: see program.go
 
 	Model     *nn.Model          // the whole model
 	Backbone  *backbone.Backbone // the frozen first layers of Model; nil if there are none, or their features can't be cached

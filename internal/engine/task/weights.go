@@ -27,8 +27,8 @@ func (t *Task) PlanWeights(path string) (*weights.File, *fit.Plan, error) {
 	if t.Job.Pretrained != nil {
 		return nil, nil, t.Job.Blame("pretrained", errors.New("the job loads its published model, and no other weights (dlnode job show reports what it loads)"))
 	}
-	if t.Program != nil {
-		return nil, nil, ErrTraced
+	if err := t.CheckIsModel(); err != nil {
+		return nil, nil, err
 	}
 	f, err := weights.Open(path)
 	if err != nil {
@@ -59,12 +59,8 @@ func (t *Task) ReadWeights(path string) (all []checkpoint.Tensor, notes []datase
 		all, notes, err = t.readPretrained(path)
 		return all, notes, t.Job.Blame("pretrained", err)
 	}
-	if err := checkDigest(path, t.weightRules().SHA256); err != nil {
-		return nil, nil, t.Job.Blame("weights.sha256", err)
-	}
-	if t.Program != nil {
-		all, err = t.readProgramWeights(path)
-		return all, nil, err
+	if err := t.CheckWeightsDigest(path); err != nil {
+		return nil, nil, err
 	}
 	f, plan, err := t.PlanWeights(path)
 	if err != nil {
@@ -83,6 +79,11 @@ func (t *Task) ReadWeights(path string) (all []checkpoint.Tensor, notes []datase
 		notes = append(notes, dataset.Note{Text: "weights: " + line})
 	}
 	return tensors.Of(t.Model, "", params), notes, nil
+}
+
+// CheckWeightsDigest returns an error if the job's weights section has another SHA-256 than a file.
+func (t *Task) CheckWeightsDigest(path string) error {
+	return t.Job.Blame("weights.sha256", checkDigest(path, t.weightRules().SHA256))
 }
 
 // checkDigest returns an error unless want is empty or the SHA-256 of the weights.

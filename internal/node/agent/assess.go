@@ -58,15 +58,14 @@ func (a *agent) assess(ctx context.Context, s *step.State) *report.Assessment {
 		warnings := diagnose.PeriodWarnings(s.Periods, first, t.Scalars(), t.Supply.Unselected)
 		return &report.Assessment{Warnings: warnings}
 	}
-	hasOnlyExample := a.task.Feed.Training && a.task.Validation == nil
-	if hasOnlyExample || a.task.Program != nil { // nothing but its own steps can compute a program
+	model := a.task.Subject(s)
+	if model == nil {
 		return &report.Assessment{}
 	}
 	limited, cancel := context.WithTimeout(ctx, assessTimeout)
 	defer cancel()
-	model := savedModel(a.task, s)
 	model.Answered = a.cfg.Scoring != nil && a.task.Validation != nil
-	return diagnose.Assess(limited, model)
+	return diagnose.Assess(limited, *model)
 }
 
 // assessment returns the result of startAssessment, or nil if there is none.
@@ -78,25 +77,6 @@ func (a *agent) assessment(ctx context.Context) *report.Assessment {
 	case <-time.After(assessTimeout + time.Second): // a read hangs
 		return nil
 	}
-}
-
-// savedModel returns the final model with its validation set and metrics, or else with the training set.
-func savedModel(t *step.Task, s *step.State) diagnose.Subject {
-	whole, params := t.Runnable(step.ModelParams(s))
-	m := diagnose.Subject{Task: whole, Params: params, Data: t.Train, Split: "train", Course: t.Course(&s.Meta)}
-	if t.Validation == nil && t.StartsTrained() {
-		m.Start = func() []float32 {
-			_, params := t.Runnable(step.ModelParams(t.Start()))
-			return params
-		}
-	}
-	if t.Validation != nil {
-		m.Data, m.Split = t.Validation, "validation"
-		for i, v := range m.SavedResults() {
-			m.Known = append(m.Known, report.Value{Name: t.Scalars()[i], Value: v})
-		}
-	}
-	return m
 }
 
 // checkSkipped returns an error if a finished run has skipped most of its steps.

@@ -223,7 +223,7 @@ func (a *agent) Committed(c replica.Committed) {
 		}
 		a.reportEpoch(now, c.Generation, *c.Epoch, 0)
 	}
-	isWithinValidation := c.Kind == step.Evaluate && c.Epoch == nil && (a.task.Feed.Validation || a.task.Program != nil)
+	isWithinValidation := c.Kind == step.Evaluate && a.host.Node().State().IsValidating()
 	// An evaluation ends an epoch, and the progress already refers to the next epoch.
 	if c.Kind != step.Update && !isWithinValidation {
 		a.sendProgress(now)

@@ -15,7 +15,7 @@ type baseResults struct {
 // base returns what a process knows of the base when it starts.
 func (p *process) base() replica.Base {
 	switch {
-	case !p.c.opt.Base, p.c.workload.Task.Program != nil: // a program never has a base
+	case !p.c.opt.Base:
 		return replica.NoBase
 	case p.c.base.knownTo[p.id]:
 		return replica.BaseKnown

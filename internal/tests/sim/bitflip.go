@@ -87,26 +87,12 @@ func (p *process) fits(a *step.Attempt, element int, g float32) bool {
 		return true
 	}
 	field := math.Float32bits(g) >> 23 & 0xff
-	for i, end := range p.gradientEnds() {
-		if element < end {
+	for i, window := range step.SumWindows(p.task) {
+		if element < window.Hi {
 			return field != 0xff && int(field)-126 <= int(a.GradExps[i])
 		}
 	}
 	return true
-}
-
-// gradientEnds returns where each tensor of the gradient ends.
-func (p *process) gradientEnds() (ends []int) {
-	if p.task.Program != nil {
-		for _, w := range p.task.Program.Windows {
-			ends = append(ends, w.Hi)
-		}
-		return ends
-	}
-	for _, t := range p.task.Model.Tensors() {
-		ends = append(ends, t.Off+t.Len)
-	}
-	return ends
 }
 
 // flipState flips a random bit of a node's state or gradients.

@@ -413,7 +413,7 @@ func (k *checks) epochSamples() {
 	for _, t := range slices.Sorted(maps.Keys(k.usedIDs)) {
 		ids := k.usedIDs[t]
 		if k.kinds[t] == step.Evaluate {
-			if task.Program != nil && k.kinds[t+1] == step.Evaluate { // it validates batch by batch
+			if task.ValidationBatches().Microbatches() > 1 && k.kinds[t+1] == step.Evaluate {
 				validated = append(validated, ids...)
 				continue
 			}

@@ -223,7 +223,8 @@ func Draw(seed uint64, loads []*Workload) Options {
 		o.withStandby()
 	}
 	o.Large = !o.Standby && newRand(seed, 0x1a26).IntN(4) == 0
-	o.Base = o.Workload.Task.Validation != nil && newRand(seed, 0xba5e).IntN(3) == 0
+	canValidateBase := o.Workload.Task.ScoredSplit() != "" && o.Workload.Task.Validation != nil
+	o.Base = canValidateBase && newRand(seed, 0xba5e).IntN(3) == 0
 	o.sometimesSlow()
 	o.FormBound += stateWait
 	if o.Faults.Weights["kill-all"] > 0 && newRand(seed, 0x570b).IntN(4) == 0 { // the schedule has faults of all kinds
