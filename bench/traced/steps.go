@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/divide"
 	"github.com/dlnode/dlnode/internal/compute/program/fast"
@@ -69,7 +70,7 @@ type dividedStep struct {
 }
 
 func newDividedStep(in *input, microbatch int, t *team.Team, threads int) (*dividedStep, error) {
-	plan, err := divide.New(in.function, len(in.state), divide.Sizes(in.samples, microbatch))
+	plan, err := divide.New(in.function, len(in.state), divide.Sizes(in.samples, microbatch), numerics.Newest)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,6 @@
-// Package program defines tensor programs: the form in which dlnode stores and runs a training step that Python has
-// traced from a Keras model. It has their types, their JSON form, a builder, and the check that every program must
-// pass before it runs. Package plain executes them, and docs/design/programs.md gives an overview.
+// Package program defines tensor programs: the form in which dlnode stores and runs a training step that a front end
+// has traced. It has their types, their JSON form, and the check that every program must pass before it runs. Package
+// plain executes them, and docs/design/programs.md gives an overview.
 //
 // A Function is a list of operations in static single assignment form, close to XLA's HLO. Its values are numbered in
 // the order of their definition: first the inputs, then the results of each operation.
@@ -19,6 +19,8 @@
 // the canonical one (0x7fc00000, or 0x7ff8000000000000 in float64), sorting treats all NaNs as equal, and every NaN in
 // the outputs of a run is canonical. In between, an executor may hold any NaN.
 package program
+
+import "encoding/json"
 
 // A Value is the number of an input or result within its function.
 type Value int
@@ -76,6 +78,18 @@ type Op struct {
 	Convolution *ConvAxes   `json:"convolution,omitempty"`
 	Indexing    *Indexing   `json:"indexing,omitempty"`
 	Bodies      []*Function `json:"bodies,omitempty"`
+}
+
+// Key returns bytes that are equal for two operations only if they compute the same results from the same operands. It
+// covers every field but Args and Origin.
+func (op *Op) Key() []byte {
+	attributes := *op
+	attributes.Args, attributes.Origin = nil, ""
+	key, err := json.Marshal(&attributes)
+	if err != nil {
+		panic("program: an operation has no JSON form: " + err.Error())
+	}
+	return key
 }
 
 // A Range selects the indices Start, Start+Stride, ... below Limit of one axis.

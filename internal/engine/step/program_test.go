@@ -2,7 +2,9 @@ package step
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
+	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/traced"
@@ -135,6 +138,22 @@ func TestEachCheckpointOfAProgramResumesToTheSameState(t *testing.T) {
 	}
 }
 
+func TestAProgramEndsInTheRecordedBitsOfItsVersion(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[int]string{13: "6d15fc541122bd97", 14: "6d15fc541122bd97"} {
+		var models []byte
+		for _, tr := range []testjobs.Traced{{}, {Coupled: true}, {Coupled: true, Features: 5000}} {
+			tr.Epochs, tr.More = 2, fmt.Sprint("numerics: ", version)
+			built := must(openTraced(t, tr))(t)
+			model := must(Fit(t.Context(), built, 1, nil))(t).Model
+			models = append(models, model[:]...)
+		}
+		if got := fmt.Sprintf("%.8x", sha256.Sum256(models)); got != want {
+			t.Errorf("numerics %d: the digest of the models is %s, recorded is %s", version, got, want)
+		}
+	}
+}
+
 func TestEarlyStoppingRestoresTheWeightsOfAProgramButNotItsOptimizer(t *testing.T) {
 	t.Parallel()
 	const worst = "early_stopping: {monitor: loss, mode: max, patience: 2, restore_best: true}"
@@ -159,7 +178,7 @@ func withLoop(bound int, readsBatch bool) func(*program.File) {
 		if readsBatch {
 			start = program.Value(len(f.Inputs) - 1)
 		}
-		var condition, body program.Builder
+		var condition, body programtest.Builder
 		shape := shapes[start]
 		isBelow := condition.Apply(program.Less, condition.Input(shape), condition.Full(shape, 1e6))
 		all := program.OtherAxes(shape.Rank())

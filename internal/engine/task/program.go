@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -104,6 +105,7 @@ func (t *Task) compileProgram() error {
 			Batch:       t.Plan.Global,
 			LargestTest: t.TestBatches().Micro,
 			LargestFed:  t.Feed.LargestBatch,
+			Numerics:    numerics.Of(t.Job.Numerics),
 		})
 		if err != nil {
 			return err

@@ -1,4 +1,4 @@
-// Package traced prepares the program of a traced Keras model for the engine, and runs its parts. It knows nothing of
+// Package traced prepares the program of a traced model for the engine, and runs its parts. It knows nothing of
 // nodes or attempts: package step decides who computes what, and sends the results.
 //
 // A step of the program is divided among microbatches (package divide), and compiled (package fast). It then runs as:
@@ -22,6 +22,6 @@
 //	shared.go, pass.go    the stages of a step, on a node and in a microbatch
 //	update.go             the next state
 //	runner.go             the memory in which a thread runs functions
-//	probe.go              a whole step in one call, to compare it with Keras
+//	probe.go              a whole step in one call, which a front end compares with its own
 //	microbatch.go         the default size of a microbatch
 package traced

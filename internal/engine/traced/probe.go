@@ -5,10 +5,11 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
-// A Probe runs one train step in the way of a node, so that a client can compare the results with those of Keras. Its
+// A Probe runs one train step in the way of a node, so that a client can compare the results with its own. Its
 // logs may have any size, since they include the gradients.
 type Probe struct {
 	*Program
@@ -22,6 +23,7 @@ func NewProbe(file *program.File) (*Probe, error) {
 	}
 	described := file.Steps[0]
 	c := Config{Batch: described.BatchSize, Microbatch: (described.BatchSize + 1) / 2, isProbe: true}
+	c.Numerics = numerics.Newest
 	for _, input := range described.Function.Inputs[len(file.State):] {
 		c.SampleLen += input.Len() / c.Batch
 	}

@@ -32,6 +32,7 @@ type Config struct {
 	Batch       int // the size of a full training batch
 	LargestTest int // the size of a full batch of stored validation samples
 	LargestFed  int // the size of the largest batch of a feed; 0 without a feed
+	Numerics    int // the version of the run, by which its steps are divided; not 0
 
 	isProbe bool
 }

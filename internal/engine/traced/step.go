@@ -76,7 +76,7 @@ func (s *Step) divide(described *program.Step) (err error) {
 	if s.scalars, err = scalarsOf(described.Logs, f.OutputShapes()[states:]); err != nil && !c.isProbe {
 		return err
 	}
-	if s.plan, err = divide.New(f, states, divide.Sizes(s.BatchSize, c.Microbatch)); err != nil {
+	if s.plan, err = divide.New(f, states, divide.Sizes(s.BatchSize, c.Microbatch), c.Numerics); err != nil {
 		return err
 	}
 	if work := s.plan.Report.MostUpdateWork; work > maxUpdateWork {
@@ -108,7 +108,8 @@ func scalarsOf(logs []string, shapes []program.Shape) (names []string, err error
 	return names, nil
 }
 
-// longSum is the length above which a sum is part of the gradient, even if no weight depends on it.
+// longSum is the length above which a sum is part of the gradient, even if no weight depends on it. Like the
+// decisions of package divide, it is a part of the numerics version.
 const longSum = 4096
 
 // splitLastExchange sets gradient and trailer.

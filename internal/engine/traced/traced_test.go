@@ -121,7 +121,7 @@ func TestRandomStepsHaveTheBitsOfTheirPlans(t *testing.T) {
 func TestTheDefaultMicrobatchFollowsTheWork(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ width, machines, want int }{{4, 1, 32}, {1 << 17, 1, 4}, {4, 5, 7}, {4, 64, 1}} {
-		var b program.Builder
+		var b programtest.Builder
 		weight, x := b.Input(program.Float32.Of()), b.Input(program.Float32.Of(32, c.width))
 		f, err := b.Function(b.Apply(program.Add, weight, b.Reduce(program.Add, b.Apply(program.Exp, x), 0, 1)))
 		if err != nil {

@@ -2,6 +2,7 @@ package testjobs
 
 import (
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 // The variables of a [Traced] job, in their order.
@@ -72,7 +73,7 @@ func (tr Traced) Step(kind program.Kind, samples int) program.Step {
 	return program.Step{Kind: kind, BatchSize: samples, Logs: []string{"loss", "largest"}, Function: f}
 }
 
-type stepBuilder struct{ program.Builder }
+type stepBuilder struct{ programtest.Builder }
 
 func (b *stepBuilder) plus(x program.Value, term float64) program.Value {
 	return b.Apply(program.Add, x, b.Full(b.Shape(x), term))

@@ -31,8 +31,13 @@
 //	schedule.go   gives each operation its stage, and merges independent exchanges into rounds
 //	assemble.go   cuts the graph into functions
 //
-// Each pass takes linear time. Their decisions determine the order of sums, so they are a part of the numerics: a plan
-// depends only on the function and on the sizes of the microbatches.
+// Each pass takes linear time.
+//
+// # Versions
+//
+// The decisions of the passes determine the order of sums, so they are a part of the numerics: a plan depends only on
+// the function, the sizes of the microbatches and the numerics version. A pass that is to decide otherwise keeps its
+// old decision under a [numerics.Rule]. testdata/plans.txt records the plans of each version.
 package divide
 
 import (
@@ -40,6 +45,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
@@ -47,20 +53,24 @@ import (
 const MaxSizes = 4
 
 // New divides a function among microbatches of the given sizes, which take the samples in order. The first states
-// inputs of f are the state. The others are the batch, with the samples on axis 0.
+// inputs of f are the state. The others are the batch, with the samples on axis 0. version is the numerics
+// version of the run, and not 0.
 //
 // It fails if f is invalid, if the sizes do not fit the batch, or if the result would exceed the limits of programs.
 //
 // A batch of one sample has no axis to follow. Its plan gathers the sample, and computes everything in the update.
-func New(f *program.Function, states int, sizes []int) (*Plan, error) {
-	plan, err := newPlan(f, states, sizes)
+func New(f *program.Function, states int, sizes []int, version int) (*Plan, error) {
+	plan, err := newPlan(f, states, sizes, version)
 	if err != nil {
 		return nil, fmt.Errorf("dividing a step among microbatches: %w", err)
 	}
 	return plan, nil
 }
 
-func newPlan(f *program.Function, states int, sizes []int) (*Plan, error) {
+func newPlan(f *program.Function, states int, sizes []int, version int) (*Plan, error) {
+	if version < numerics.Oldest || version > numerics.Newest {
+		return nil, fmt.Errorf("unknown numerics version %d", version)
+	}
 	if err := f.Check(); err != nil {
 		return nil, err
 	}
@@ -68,6 +78,7 @@ func newPlan(f *program.Function, states int, sizes []int) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	b.numerics = version
 	f = simplify(f)
 	if deferred, isChanged := deferProducts(f, len(sizes)); isChanged {
 		f = simplify(deferred)
@@ -82,7 +93,7 @@ func newPlan(f *program.Function, states int, sizes []int) (*Plan, error) {
 	}
 	s := newSchedule(variants[0])
 	plan := assemble(variants, s, b)
-	plan.States, plan.BatchTensors = states, len(f.Inputs)-states
+	plan.States, plan.BatchTensors, plan.Numerics = states, len(f.Inputs)-states, b.numerics
 	plan.Report = newReport(plan, variants[0], s)
 	return plan, plan.check()
 }
@@ -97,6 +108,7 @@ type batch struct {
 	samples  int   // in bundles
 	sizes    []int // of each microbatch, in bundles
 	distinct []int // the sizes, descending and without repetition
+	numerics int   // the version whose rules the passes follow
 }
 
 // placement returns the placement of the batch tensors.

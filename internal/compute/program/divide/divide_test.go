@@ -8,13 +8,14 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
+	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
 func TestMicrobatchesOfOneSizeShareTheirFunctions(t *testing.T) {
 	t.Parallel()
 	n := newNetwork()
-	plan := must(New(n.step(n.gradient(n.x)), 2, Sizes(samples, 12)))
+	plan := must(newest(n.step(n.gradient(n.x)), 2, Sizes(samples, 12)))
 	if want := []Microbatch{{0, 12, 0}, {12, 12, 0}, {24, 6, 1}}; !slices.Equal(plan.Microbatches, want) {
 		t.Errorf("the microbatches are %v, want %v", plan.Microbatches, want)
 	}
@@ -28,7 +29,7 @@ func TestABatchOfOneSampleIsSentInPlaceOfItsGradient(t *testing.T) {
 	n := new(network)
 	n.w, n.key = n.Input(program.Float32.Of(width, width)), n.Input(program.Uint64.Of(3))
 	f := n.step(n.gradient(n.Input(program.Float32.Of(1, width))))
-	plan := must(New(f, 2, []int{1}))
+	plan := must(newest(f, 2, []int{1}))
 	if r := plan.Report; !slices.Equal(r.Rounds, []Round{{GatherBytes: 4 * width}}) || r.Obstacle != nil {
 		t.Errorf("the report is %+v, want one gather of the sample", r)
 	}
@@ -58,7 +59,7 @@ func TestInvalidArgumentsAreNamed(t *testing.T) {
 		{f, 2, []int{16, 16}, "want 32 samples"},
 		{f, 2, []int{1, 2, 3, 4, 20}, "5 distinct sizes"},
 	} {
-		if _, err := New(c.f, c.states, c.sizes); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := newest(c.f, c.states, c.sizes); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%d states, sizes %v: the error is %v, want %q", c.states, c.sizes, err, c.want)
 		}
 	}
@@ -66,11 +67,11 @@ func TestInvalidArgumentsAreNamed(t *testing.T) {
 
 func TestAPlanBeyondTheLimitsIsAnError(t *testing.T) {
 	t.Parallel()
-	var b program.Builder
+	var b programtest.Builder
 	x := b.Input(program.Int32.Of(4, 1<<15))
 	axes := &program.DotAxes{LeftSum: []int{0}, RightSum: []int{0}}
 	f := must(b.Function(b.Op(program.Op{Code: program.Dot, Args: []value{x, x}, Dot: axes})))
-	if _, err := New(f, 0, Sizes(4, 1)); err == nil || !strings.Contains(err.Error(), "elements") {
+	if _, err := newest(f, 0, Sizes(4, 1)); err == nil || !strings.Contains(err.Error(), "elements") {
 		t.Errorf("the error is %v, want one about too many elements in the terms of four microbatches", err)
 	}
 }
@@ -79,7 +80,7 @@ func TestRunReportsWrongInputsAndAStop(t *testing.T) {
 	t.Parallel()
 	n := newNetwork()
 	f := n.step(n.gradient(n.x))
-	plan, inputs := must(New(f, 2, Sizes(samples, 4))), uniformInputs(1, f)
+	plan, inputs := must(newest(f, 2, Sizes(samples, 4))), uniformInputs(1, f)
 	state, batch := inputs[:2], inputs[2:]
 	for want, args := range map[string][2][]program.Tensor{
 		"want 2 and 1":        {state, nil},
@@ -153,7 +154,7 @@ func TestTheEffortIsLinear(t *testing.T) {
 	for name, build := range extremes {
 		n := newNetwork()
 		f := must(n.Function(n.Reduce(program.Add, build(n, ops), 0)))
-		allocations := testing.AllocsPerRun(1, func() { must(New(f, 2, Sizes(samples, 4))) })
+		allocations := testing.AllocsPerRun(1, func() { must(newest(f, 2, Sizes(samples, 4))) })
 		if perValue := allocations / float64(countValues(f)); perValue > mostPerValue {
 			t.Errorf("%s: %.0f allocations per value, want at most %d", name, perValue, mostPerValue)
 		}
@@ -166,7 +167,7 @@ func BenchmarkDividing50000Operations(b *testing.B) {
 		f := must(n.Function(n.Reduce(program.Add, build(n, 50_000), 0)))
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				must(New(f, 2, Sizes(samples, 4)))
+				must(newest(f, 2, Sizes(samples, 4)))
 			}
 		})
 	}

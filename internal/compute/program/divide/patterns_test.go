@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 // The dimensions of a network.
@@ -21,7 +22,7 @@ const (
 
 // A network builds a step with a weight w [width, width], a key for noise, and a batch x [samples, width].
 type network struct {
-	program.Builder
+	programtest.Builder
 	w, key, x value
 }
 
@@ -226,7 +227,7 @@ func TestTypicalCodeIsDividedWithFewRounds(t *testing.T) {
 			n := newNetwork()
 			f := n.step(p.gradient(n))
 			for _, size := range []int{1, 4, 29, 30} {
-				plan := must(New(f, 2, Sizes(samples, size)))
+				plan := must(newest(f, 2, Sizes(samples, size)))
 				if err := compare(plan, f, uniformInputs(seed, f), 1e-5); err != nil {
 					t.Errorf("seed %d, microbatches of %d: %v", seed, size, err)
 				}
@@ -264,7 +265,7 @@ func TestTheOrderOfSumsIsPinned(t *testing.T) {
 		n := newNetwork()
 		f := n.step(p.gradient(n))
 		inputs := uniformInputs(seed, f)
-		hash.Write(must(must(New(f, 2, Sizes(samples, 4))).Run(inputs[:2], inputs[2:], nil))[0].Data)
+		hash.Write(must(must(New(f, 2, Sizes(samples, 4), firstVersion)).Run(inputs[:2], inputs[2:], nil))[0].Data)
 	}
 	if got := hex.EncodeToString(hash.Sum(nil)[:8]); got != want {
 		t.Errorf("seed %d: the results have the hash %s, want %s", seed, got, want)
@@ -286,7 +287,7 @@ func TestEachOperationRunsWhereItIsCheapest(t *testing.T) {
 	n := newNetwork()
 	noise := n.Reshape(n.noise(samples/2, 2, width), samples, width) // as TensorFlow draws it
 	h := n.dot(n.Apply(program.Maximum, n.x, noise), 1, n.Transpose(n.w, 1, 0), 0)
-	plan := must(New(n.step(n.Apply(program.Sin, n.dot(h, 0, h, 0))), 2, Sizes(samples, 4)))
+	plan := must(newest(n.step(n.Apply(program.Sin, n.dot(h, 0, h, 0))), 2, Sizes(samples, 4)))
 
 	stage := plan.Stages[0]
 	functions := []*program.Function{stage.Prepare.Function, stage.Compute[0].Function, plan.Update.Function}
@@ -311,7 +312,7 @@ func TestAValueIsExchangedOnceAndAsLateAsPossible(t *testing.T) {
 	n := newNetwork()
 	x := n.Apply(program.Add, n.centered(n.x), n.Apply(program.Tanh, n.centered(n.x)))
 	metric := n.Reduce(program.Add, n.x, 0, 1)
-	plan := must(New(must(n.Function(n.gradient(x), n.mean(n.x), metric)), 2, Sizes(samples, 4)))
+	plan := must(newest(must(n.Function(n.gradient(x), n.mean(n.x), metric)), 2, Sizes(samples, 4)))
 	if want := []Round{{SumBytes: 4 * width}, {SumBytes: weightBytes + 4}}; !slices.Equal(plan.Report.Rounds, want) {
 		t.Errorf("the rounds are %v, want %v", plan.Report.Rounds, want)
 	}
@@ -324,7 +325,7 @@ func TestStagesPassOnOnlyWhatTheyCannotRepeatCheaply(t *testing.T) {
 	doubled := n.Apply(program.Multiply, h, n.Full(n.Shape(h), 2)) // used before and after the exchange
 	early := n.Apply(program.Exp, h)                               // used only after it
 	late := n.Apply(program.Maximum, n.Apply(program.Maximum, doubled, n.rows(n.mean(doubled))), early)
-	plan := must(New(n.step(n.dot(h, 0, late, 0)), 2, Sizes(samples, 5)))
+	plan := must(newest(n.step(n.dot(h, 0, late, 0)), 2, Sizes(samples, 5)))
 	got := plan.Stages[0].Compute[0].Function.OutputShapes()
 	slices.SortFunc(got, func(a, b shape) int { return a.Len() - b.Len() })
 	want := []shape{program.Float32.Of(width), program.Float32.Of(5, width)}
@@ -341,7 +342,7 @@ func TestTheGradientOfARecurrentLayerIsOneProductAfterTheLoop(t *testing.T) {
 	}, n.x, n.zeros(width, width))[1]
 	f := n.step(gradient)
 	for size, want := range map[int]int{2: 1, 15: 0} { // in large microbatches, the factors exceed their product
-		stage := must(New(f, 2, Sizes(samples, size))).Stages[0].Compute[0].Function
+		stage := must(newest(f, 2, Sizes(samples, size))).Stages[0].Compute[0].Function
 		if got := count(stage, program.Dot); got != want {
 			t.Errorf("microbatches of %d: %d products outside of the loop, want %d", size, got, want)
 		}
@@ -359,7 +360,7 @@ func TestTheVarianceIsAccurateIfTheMeanIsLarge(t *testing.T) {
 	for i := range x {
 		x[i] += mean
 	}
-	plan := must(New(f, 2, Sizes(samples, 4)))
+	plan := must(newest(f, 2, Sizes(samples, 4)))
 	if len(plan.Stages) != 1 {
 		t.Errorf("%d stages, want 1", len(plan.Stages))
 	}
@@ -370,10 +371,10 @@ func TestTheVarianceIsAccurateIfTheMeanIsLarge(t *testing.T) {
 
 func TestSumsOfIntegersAreExact(t *testing.T) {
 	t.Parallel()
-	var b program.Builder
+	var b programtest.Builder
 	f := must(b.Function(b.Reduce(program.Add, b.Input(program.Int64.Of(3)), 0)))
 	batch := program.TensorOf[int64](f.Inputs[0], math.MaxInt64-10, 3, 4)
-	outputs := must(must(New(f, 0, []int{1, 2})).Run(nil, []program.Tensor{batch}, nil))
+	outputs := must(must(newest(f, 0, []int{1, 2})).Run(nil, []program.Tensor{batch}, nil))
 	if got := program.Elements[int64](outputs[0])[0]; got != math.MaxInt64-3 {
 		t.Errorf("the sum is %d, want %d", got, int64(math.MaxInt64-3))
 	}

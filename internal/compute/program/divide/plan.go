@@ -14,6 +14,7 @@ import (
 type Plan struct {
 	States, BatchTensors int // the numbers of the undivided function's inputs of each kind
 	Microbatches         []Microbatch
+	Numerics             int // the version that has made the plan
 
 	Shared []program.Shape   // the shape of each shared slot
 	Local  [][]program.Shape // the shape of each local slot, by Microbatch.Variant

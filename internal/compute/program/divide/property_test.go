@@ -102,7 +102,7 @@ func TestPlansComputeExactlyWhatFunctionsOfSmallIntegersCompute(t *testing.T) {
 		f := generate(seed, sum(sizes))
 		random := rand.New(rand.NewPCG(seed, 1))
 		inputs := drawInputs(f, func() float64 { return float64(random.IntN(9) - 3) })
-		plan, err := New(f, 2, sizes)
+		plan, err := newest(f, 2, sizes)
 		if err == nil {
 			err = compare(plan, f, inputs, 0)
 		}
@@ -126,7 +126,7 @@ func TestPlansKeepTheBitsOfIntegers(t *testing.T) {
 	inParallel(t, longtest.Or(300, 1500), func(t *testing.T, seed uint64) {
 		sizes := someSizes[seed/4%uint64(len(someSizes))]
 		f, inputs := anyFunction(seed, sum(sizes), c)
-		plan, err := New(f, 1, sizes)
+		plan, err := newest(f, 1, sizes)
 		if err == nil {
 			err = compare(plan, f, inputs, 1e-5)
 		}
@@ -146,7 +146,7 @@ func TestPlansAgreeWithFunctionsOfFloats(t *testing.T) {
 	inParallel(t, longtest.Or(300, 1500), func(t *testing.T, seed uint64) {
 		sizes := someSizes[seed/4%uint64(len(someSizes))]
 		f, inputs := anyFunction(seed, sum(sizes), c)
-		plan, err := New(f, 1, sizes)
+		plan, err := newest(f, 1, sizes)
 		if err == nil {
 			err = compare(plan, f, inputs, 1e-6)
 		}
@@ -159,11 +159,11 @@ func TestPlansAgreeWithFunctionsOfFloats(t *testing.T) {
 func TestAPlanDependsOnlyOnItsArgumentsAndLeavesThemAlone(t *testing.T) {
 	inParallel(t, 60, func(t *testing.T, seed uint64) {
 		f, sizes := generate(seed, 5), []int{2, 2, 1}
-		first := must(New(f, 2, sizes))
+		first := must(newest(f, 2, sizes))
 		if !reflect.DeepEqual(f, generate(seed, 5)) {
 			t.Fatalf("seed %d: the function was modified", seed)
 		}
-		if !reflect.DeepEqual(first, must(New(f, 2, sizes))) {
+		if !reflect.DeepEqual(first, must(newest(f, 2, sizes))) {
 			t.Fatalf("seed %d: two plans differ", seed)
 		}
 	})
@@ -171,7 +171,7 @@ func TestAPlanDependsOnlyOnItsArgumentsAndLeavesThemAlone(t *testing.T) {
 
 func TestSlotsAreWrittenOnceAndHaveTheirShapes(t *testing.T) {
 	inParallel(t, 200, func(t *testing.T, seed uint64) {
-		plan := must(New(generate(seed, 5), 2, []int{2, 2, 1}))
+		plan := must(newest(generate(seed, 5), 2, []int{2, 2, 1}))
 		for variant := range plan.Local {
 			if err := checkSlots(plan, variant); err != nil {
 				t.Fatalf("seed %d, variant %d: %v", seed, variant, err)

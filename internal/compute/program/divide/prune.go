@@ -6,8 +6,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
-// prune returns the function that computes some values of g from some of its inputs, which must suffice. Unlike
-// program.Function.Pruned, it also removes the unused results of loops and conditionals.
+// prune returns the function that computes some values of g from some of its inputs, which must suffice. It also
+// removes the unused results of loops and conditionals.
 func prune(g *graph, inputs []int, outputs []value) *program.Function {
 	isUsed := make([]bool, len(g.shapes))
 	for _, v := range outputs {

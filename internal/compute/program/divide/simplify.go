@@ -2,7 +2,7 @@ package divide
 
 import (
 	"bytes"
-	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
@@ -42,7 +42,7 @@ func simplifyWithin(f *program.Function, budget *int) *program.Function {
 
 type simplifier struct {
 	*graph
-	known  map[string]value         // the first result of each operation so far, by its JSON form without the origin
+	known  map[string]value         // the first result of each operation so far, by its key and its operands
 	folded map[value]program.Tensor // the small values that depend on no input
 	budget *int                     // the bytes that folding may still read and write
 }
@@ -57,12 +57,7 @@ func (s *simplifier) unlessEmpty(v value) value {
 
 // once emits an operation unless an equal one exists, and returns its first result.
 func (s *simplifier) once(op program.Op) value {
-	anonymous := op
-	anonymous.Origin = ""
-	key, err := json.Marshal(&anonymous)
-	if err != nil {
-		panic("divide: an operation has no JSON form: " + err.Error())
-	}
+	key := fmt.Append(op.Key(), op.Args)
 	if first, ok := s.known[string(key)]; ok {
 		return first
 	}

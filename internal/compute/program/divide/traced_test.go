@@ -58,7 +58,7 @@ func TestTracedStepsAreDividedWithFewRounds(t *testing.T) {
 			file := readTraced(c.name)
 			step := file.Step(c.kind, samples)
 			for _, size := range []int{4, 31} {
-				plan := must(New(step.Function, len(file.State), Sizes(samples, size)))
+				plan := must(newest(step.Function, len(file.State), Sizes(samples, size)))
 				if r := plan.Report; len(r.Rounds)-1 != c.rounds || r.ProductShare() != 1 || r.Obstacle != nil {
 					t.Errorf("microbatches of %d: %+v, want %d rounds and no whole product", size, r, c.rounds)
 				}

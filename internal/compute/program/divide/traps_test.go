@@ -41,7 +41,7 @@ func TestCoupledSamplesKeepTheirMeaning(t *testing.T) {
 	for name, build := range traps {
 		n := newNetwork()
 		f := must(n.Function(build(n)))
-		plan, err := New(f, 2, Sizes(samples, 4))
+		plan, err := newest(f, 2, Sizes(samples, 4))
 		if err == nil {
 			err = compare(plan, f, uniformInputs(seed, f), 1e-5)
 		}

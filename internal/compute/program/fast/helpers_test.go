@@ -72,9 +72,9 @@ func differenceOfPlan(plan *Plan, f *program.Function, inputs []program.Tensor, 
 }
 
 // build returns the function whose outputs a callback adds to a builder.
-func build(t testing.TB, outputs func(b *program.Builder) []program.Value) *program.Function {
+func build(t testing.TB, outputs func(b *programtest.Builder) []program.Value) *program.Function {
 	t.Helper()
-	var b program.Builder
+	var b programtest.Builder
 	f, err := b.Function(outputs(&b)...)
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func build(t testing.TB, outputs func(b *program.Builder) []program.Value) *prog
 
 func list(values ...program.Value) []program.Value { return values }
 
-func floats(b *program.Builder, dims ...int) program.Value {
+func floats(b *programtest.Builder, dims ...int) program.Value {
 	return b.Input(program.Float32.Of(dims...))
 }
 

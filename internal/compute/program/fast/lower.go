@@ -1,7 +1,6 @@
 package fast
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
@@ -46,7 +45,7 @@ func (g *graph) lowerOp(op *program.Op, args []view, wanted []int) []view {
 	if result, ok := g.lowerCheap(op, args); ok {
 		return []view{result}
 	}
-	return g.remember(appendViews(attributesOf(op), args), func() []view {
+	return g.remember(appendViews(op.Key(), args), func() []view {
 		if !slices.ContainsFunc(args, func(v view) bool { return v.len() == 0 }) {
 			if result, ok := g.lowerCostly(op, args, wanted); ok {
 				return []view{result}
@@ -54,12 +53,6 @@ func (g *graph) lowerOp(op *program.Op, args []view, wanted []int) []view {
 		}
 		return g.fallback(op, args)
 	})
-}
-
-// attributesOf returns bytes that identify an operation without bodies or data, apart from its operands.
-func attributesOf(op *program.Op) []byte {
-	return fmt.Appendln(nil, op.Code, op.Results, op.Axis, op.Axes, op.Sizes, op.Ranges, op.Padding, op.Window,
-		op.Combiner, op.Backward, op.Descending, op.Keys, op.Dot, op.Convolution, op.Indexing)
 }
 
 // lowerCheap returns the result of an element-wise operation, or of one that only makes a view.
@@ -98,7 +91,7 @@ func (g *graph) lowerCheap(op *program.Op, args []view) (_ view, ok bool) {
 // iota computes the indices once, and broadcasts them along the other axes.
 func (g *graph) iota(shape program.Shape, axis int) view {
 	op := &program.Op{Code: program.Iota, Results: []program.Shape{shape.Type.Of(shape.Dims[axis])}}
-	indices := g.remember(attributesOf(op), func() []view { return g.fallback(op, nil) })[0]
+	indices := g.remember(op.Key(), func() []view { return g.fallback(op, nil) })[0]
 	return indices.with(indices.broadcast(shape.Dims, []int{axis}))
 }
 

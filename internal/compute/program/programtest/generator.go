@@ -13,7 +13,7 @@ const maxRank = 5
 type generator struct {
 	*dice
 	Config
-	b      program.Builder
+	b      Builder
 	depth  int             // the bodies around the function
 	pool   []program.Value // inputs and results, oldest first
 	isUsed map[program.Value]bool
@@ -212,8 +212,8 @@ func (g *generator) starts(n int) []program.Value {
 }
 
 // pick returns list[indices[i]] for each i.
-func pick(list, indices []int) []int {
-	picked := make([]int, len(indices))
+func pick[T any, I ~int](list []T, indices []I) []T {
+	picked := make([]T, len(indices))
 	for i, index := range indices {
 		picked[i] = list[index]
 	}
