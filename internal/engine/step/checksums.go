@@ -34,7 +34,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // WatchSum returns a checksum of all parameters, the metadata of the state, and one block of the rest. It covers all parameters because
 // gradients are computed from them: a flipped bit is detected before such a gradient is applied. A flipped bit in the optimizer state
-// affects only the node's own parameters, at the next update. The exception is State.watchedSlots, which are also covered fully.
+// affects only the node's own parameters, at the next update.
+// The exception is State.watchedSlots, which are also covered fully.
 func WatchSum(s *State, parallel ParallelFor) uint64 {
 	block := int(s.Transition % watchBlocks)
 	vectors := [][]float32{s.params[:s.dense]}

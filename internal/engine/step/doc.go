@@ -21,7 +21,9 @@
 //  7. [Commit] applies the mean gradient to the state.
 //
 // That is an exact step. In a job with sync, the unit of work is a virtual worker instead of a microbatch, and an update may be a round
-// of several local steps: see scheme. What a pass computes, and how Commit applies the mean, is up to the task's trainer.
+// of several local steps: see scheme.
+//
+// What a pass computes, and how Commit applies the mean, is up to the task's trainer.
 //
 // # Files
 //

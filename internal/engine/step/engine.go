@@ -104,7 +104,8 @@ func NewEngine(t *Task, threads int) *Engine { return NewNodeEngine(t, threads, 
 // NewNodeEngine returns the engine of one of some nodes, which has its data and its state already. Each thread gets a worker, as far as
 // memory allows and an update has work for it. The engine leaves some bytes to the observers of epochs.
 func NewNodeEngine(t *Task, threads, nodes int, observers int64) *Engine {
-	return newEngine(t, threads, t.trainer.allot(t, threads, nodes, func() int64 { return memlimit.SpareBeside(observers) }))
+	spare := func() int64 { return memlimit.SpareBeside(observers) }
+	return newEngine(t, threads, t.trainer.allot(t, threads, nodes, spare))
 }
 
 func newEngine(t *Task, threads int, a allotment) *Engine {

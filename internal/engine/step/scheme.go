@@ -5,9 +5,9 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// scheme defines how an update is divided into units of work, and what a unit contributes to the sum. The task's trainer
-// computes the passes of a unit, and applies the mean. All schemes share the rest: the exact sum, the all-reduce, Judge,
-// log entries and checkpoints.
+// scheme defines how an update is divided into units of work, and what a unit contributes to the sum. The task's
+// trainer computes the passes of a unit, and applies the mean. All schemes share the rest: the exact sum, the
+// all-reduce, Judge, log entries and checkpoints.
 //
 //	                 unit of work     it contributes                          steps of an update
 //	exactSteps       microbatch       its gradient                            1
