@@ -25,7 +25,7 @@ export GOFLAGS := $(COMPILE_FASTER) $(shell go env GOFLAGS) -trimpath -vet=off -
 # RACED_CORE doesn't import dataset and its large libraries.
 RACED_CORE = ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./internal/compute/team ./internal/sys/samehost
 RACED ?= $(RACED_CORE) ./internal/tests/chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
-	./dataset ./internal/data/archive ./dataset/pack ./internal/data/table ./internal/interop/transformers ./gonumblas ./infer \
+	./dataset ./internal/data/archive ./internal/data/pack ./internal/data/table ./internal/interop/transformers ./gonumblas ./infer \
 	$(addprefix ./internal/data/,access download feed httprange hub parallel parts source tabular) \
 	./internal/draft ./internal/evaluate ./internal/family ./internal/rundir \
 	$(addprefix ./internal/engine/,diagnose inference rowsum step) \
@@ -163,7 +163,7 @@ wine: ## tests for Windows under Wine, and a cluster of a Windows and a Linux no
 
 # The packages below the layers that compute the values of a training step.
 EXACT = ./internal/compute/program/plain ./internal/compute/program/fast \
-	./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./allreduce/packing ./shard ./optim \
+	./internal/compute/rng ./internal/compute/fmath ./internal/compute/kernel ./allreduce/exact ./internal/net/packing ./shard ./optim \
 	./dataset ./internal/data/pixel ./internal/data/arrays ./internal/data/chat ./internal/data/source
 
 ON_ARM = GOARCH=arm64 go test -short -timeout 30m -exec qemu-aarch64-static

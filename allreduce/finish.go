@@ -1,8 +1,8 @@
 package allreduce
 
 import (
-	"github.com/dlnode/dlnode/allreduce/packing"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/net/packing"
 )
 
 // finishBlock is the number of elements that are finished at a time, so that they stay in the L1 cache.

@@ -8,8 +8,8 @@ import (
 	"math"
 	"unicode/utf8"
 
-	"github.com/dlnode/dlnode/allreduce/packing"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/net/packing"
 )
 
 // Fence is the name of a view, truncated to 16 bytes. A frame with a different fence is rejected.

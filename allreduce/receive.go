@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/allreduce/packing"
+	"github.com/dlnode/dlnode/internal/net/packing"
 )
 
 // heldFrame is a frame that arrived before its op was started, with a copy of its payload.

@@ -3,7 +3,7 @@ package allreduce
 import (
 	"slices"
 
-	"github.com/dlnode/dlnode/allreduce/packing"
+	"github.com/dlnode/dlnode/internal/net/packing"
 )
 
 // Task is the arithmetic that a frame or a complete segment requires: unpacking, adding, finishing. A Reducer does it at once, unless

@@ -9,7 +9,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 )
 
 // blobMagic starts every blob. Its last byte is the format version.
@@ -93,7 +93,7 @@ func readBlobHead(r *io.LimitedReader) (Manifest, error) {
 // unmarshalPart reads a file into the snapshot. A digest mismatch has precedence over a decoding error, which it probably caused.
 func unmarshalPart(s *Snapshot, f FileSum, r io.Reader) error {
 	h := sha256.New()
-	decoded := readPart(s, safetensors.Decoder{}, f.Name, io.TeeReader(r, h), f.Size)
+	decoded := readPart(s, tensorfile.Decoder{}, f.Name, io.TeeReader(r, h), f.Size)
 	if _, err := io.Copy(h, r); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@
 //
 // The package has three layers, each independent of the next:
 //
-//   - Pure functions: Describe, Digest, Marshal, Unmarshal and package safetensors. The bytes of a checkpoint depend only on
+//   - Pure functions: Describe, Digest, Marshal, Unmarshal and package tensorfile. The bytes of a checkpoint depend only on
 //     its snapshot, not on the host, clock or file system. Two processes that write the same state write the same bytes,
 //     so the digest of the manifest identifies the state.
 //   - Store: directories, accessed through the FS interface. OS returns the real file system; package memfs provides one with

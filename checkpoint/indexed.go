@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/format/pieces"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 )
 
 // An indexed base is a shared base that is named after the digest of its pieces, which a run computes once. The manifests of its
@@ -45,7 +45,7 @@ func (s *Store) keepIndexedBase(snap *Snapshot) (name string, err error) {
 	if name = indexedName(index); snap.Intermediate && s.isUnchanged(name, 0) {
 		return name, nil
 	}
-	frozen := safetensors.NewNarrowEncoder(snap.only(true))
+	frozen := tensorfile.NewNarrowEncoder(snap.only(true))
 	p := part{baseFile, frozen.Size(), frozen}
 	if !s.has(join(s.dir, name), p) {
 		if there, err := s.exists(join(s.dir, name)); err != nil {

@@ -5,9 +5,9 @@ import (
 	"io"
 	"slices"
 
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	format "github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 )
 
 // Only a shared base stores quantized tensors as their blocks. modelFile has their float32 values, from which blocks
@@ -16,7 +16,7 @@ import (
 
 // decoderFor returns the decoder for a modelFile, and the quantized tensors of its shared base. These are the only
 // quantized tensors that the decoder knows.
-func (s *Store) decoderFor(model io.Reader) (d safetensors.Decoder, quantized []Tensor, err error) {
+func (s *Store) decoderFor(model io.Reader) (d tensorfile.Decoder, quantized []Tensor, err error) {
 	d = s.Decoder
 	d.Known = slices.DeleteFunc(slices.Clone(d.Known), func(t Tensor) bool { return t.Values().Quantized() })
 	a, ok := model.(*assembled)

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/format/floats"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 )
 
 // withQuantized adds two frozen tensors of several chunks to a snapshot, one of them stored by columns.
@@ -53,10 +53,10 @@ func TestQuantizedTensorsStayQuantizedAndChangeNoDigest(t *testing.T) {
 func TestADecoderLeavesKnownBlocksThatDiffer(t *testing.T) {
 	want := withQuantized(final(7), 1)
 	var file bytes.Buffer
-	if _, err := safetensors.NewEncoder(want.Model).WriteTo(&file); err != nil {
+	if _, err := tensorfile.NewEncoder(want.Model).WriteTo(&file); err != nil {
 		t.Fatal(err)
 	}
-	got, err := safetensors.Decoder{Known: withQuantized(final(7), 2).Model}.Read(&file, int64(file.Len()))
+	got, err := tensorfile.Decoder{Known: withQuantized(final(7), 2).Model}.Read(&file, int64(file.Len()))
 	differs := func(x checkpoint.Tensor) bool {
 		y, _ := checkpoint.Find(want.Model, x.Name)
 		return !slices.Equal(x.Widened().Data, y.Widened().Data)

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	format "github.com/dlnode/dlnode/internal/format/safetensors"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 )
 
 // A checkpoint can share its frozen tensors with others. It then has trainedFile, with the other tensors, in place of modelFile. Sharing
@@ -66,7 +66,7 @@ func (s *Store) trainedPart(snap *Snapshot) (part, error) {
 		}
 		metadata = map[string]string{format.BaseKey: basePath(name)}
 	}
-	trained, err := safetensors.NewEncoderWithMetadata(snap.only(false), metadata)
+	trained, err := tensorfile.NewEncoderWithMetadata(snap.only(false), metadata)
 	if err != nil {
 		return part{}, err
 	}
@@ -112,7 +112,7 @@ func (s *Store) keepBase(snap *Snapshot) (name string, err error) {
 	if snap.hasIndexedBase() {
 		return s.keepIndexedBase(snap)
 	}
-	frozen, crc := safetensors.NewNarrowEncoder(snap.only(true)), crc32.NewIEEE()
+	frozen, crc := tensorfile.NewNarrowEncoder(snap.only(true)), crc32.NewIEEE()
 	_, _ = frozen.WriteTo(io.MultiWriter(crc, discard{s.fs})) // neither fails
 	if last := s.base.Load(); last != nil && s.isUnchanged(last.name, crc.Sum32()) {
 		return last.name, nil

@@ -6,13 +6,17 @@ import (
 	"io"
 	"slices"
 
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/pieces"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 )
 
-// Tensor is a named array of float32, row-major.
-type Tensor = safetensors.Tensor
+// Tensor is a named array of float32. It has these fields:
+//
+//	Name  string    not empty, UTF-8, unique within a file
+//	Shape []int     dimensions, outermost first; empty for a scalar
+//	Data  []float32 row-major; its length is the product of Shape
+type Tensor = tensorfile.Tensor
 
 // Snapshot is a complete training state: everything a node needs to resume the run.
 //
@@ -110,7 +114,7 @@ func parts(s *Snapshot) []part {
 	if s.Epoch < 0 {
 		panic(fmt.Sprintf("checkpoint: epoch %d of a snapshot is negative", s.Epoch))
 	}
-	state := safetensors.NewEncoder(s.State)
+	state := tensorfile.NewEncoder(s.State)
 	ps := []part{{jobFile, int64(len(s.Job)), plain(s.Job)}}
 	if len(s.Data) > 0 {
 		ps = append(ps, part{dataFile, int64(len(s.Data)), plain(s.Data)})
@@ -123,7 +127,7 @@ func parts(s *Snapshot) []part {
 }
 
 func modelPart(s *Snapshot) part {
-	model := safetensors.NewEncoder(s.Model)
+	model := tensorfile.NewEncoder(s.Model)
 	return part{modelFile, model.Size(), model}.withSum(s.Sums)
 }
 
@@ -173,7 +177,7 @@ func writePart(w io.Writer, p part) (FileSum, error) {
 }
 
 // readPart decodes a file into its field of the snapshot. r must have exactly size bytes.
-func readPart(s *Snapshot, model safetensors.Decoder, name string, r io.Reader, size int64) error {
+func readPart(s *Snapshot, model tensorfile.Decoder, name string, r io.Reader, size int64) error {
 	var err error
 	switch name {
 	case jobFile:
@@ -185,7 +189,7 @@ func readPart(s *Snapshot, model safetensors.Decoder, name string, r io.Reader, 
 	case modelFile:
 		s.Model, err = model.Read(r, size)
 	case stateFile:
-		s.State, err = safetensors.Read(r, size)
+		s.State, err = tensorfile.Read(r, size)
 	default:
 		err = errors.New("not a checkpoint file")
 	}

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/format/pieces"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -33,7 +33,7 @@ var ErrConflict = errors.New("the store has a different state for the same run a
 // single Store for it.
 type Store struct {
 	// Decoder reads the tensors of models. Set it before the store is used.
-	Decoder safetensors.Decoder
+	Decoder tensorfile.Decoder
 
 	fs   FS
 	dir  string

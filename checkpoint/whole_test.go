@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 )
 
 func TestAModelIsHashedOnceAfterItsCheckpointIsSaved(t *testing.T) {
@@ -57,7 +57,7 @@ func TestALargeFileHasItsSHA256(t *testing.T) {
 	}
 	snap, h := snapshot(1), sha256.New()
 	snap.Model = []checkpoint.Tensor{{Name: "a", Shape: []int{len(data)}, Data: data}}
-	if _, err := safetensors.NewEncoder(snap.Model).WriteTo(h); err != nil {
+	if _, err := tensorfile.NewEncoder(snap.Model).WriteTo(h); err != nil {
 		t.Fatal(err)
 	}
 	store := open(t, newDisk().Process())

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // DefaultPort is the default gossip port, the same as memberlist's.

@@ -26,7 +26,7 @@
 //	                fact        (gossip.go)   (its lock)   newest event per node
 //
 // Nodes may temporarily disagree about who is alive, and may be wrong. This package makes no membership decisions: package
-// cluster/view pings a node that appears to have failed before it continues without that node.
+// internal/net/view pings a node that appears to have failed before it continues without that node.
 //
 // What callers may rely on:
 //

@@ -3,7 +3,7 @@ package cluster
 import (
 	"fmt"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // Kind is the type of an Event.

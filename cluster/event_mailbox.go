@@ -3,7 +3,7 @@ package cluster
 import (
 	"sync"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 

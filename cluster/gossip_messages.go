@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // callerMsg is the first byte of a message of Send; the caller's bytes follow.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 

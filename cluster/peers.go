@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // maxLost is how many lost nodes are remembered; those that have been lost for longest are forgotten first.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 func addr(i int) netip.AddrPort {

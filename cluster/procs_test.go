@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 var (

@@ -209,7 +209,7 @@ var recordedImages = sync.OnceValues(func() (all []struct {
 	Name string
 	File []byte
 }, err error) {
-	text, err := os.ReadFile("picture/testdata/kinds.json")
+	text, err := os.ReadFile("../internal/data/picture/testdata/kinds.json")
 	err = errors.Join(err, json.Unmarshal(text, &all))
 	return all, err
 })

@@ -10,8 +10,8 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/data/arrays"
+	"github.com/dlnode/dlnode/internal/data/pack"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/data/arrays"
+	"github.com/dlnode/dlnode/internal/data/pack"
 )
 
 // arraySamples is the dataset of [Arrays]: the training samples, followed by the validation samples. It joins a row of

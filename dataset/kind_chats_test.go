@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	reader "github.com/dlnode/dlnode/internal/data/table"
+	"github.com/dlnode/dlnode/internal/data/tokenizer"
 )
 
 // skippingChats opens JSON Lines for chatModel, and skips invalid records.

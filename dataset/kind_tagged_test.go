@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset/text"
-	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/data/tagged"
+	"github.com/dlnode/dlnode/internal/data/tokenizer"
 )
 
 // tinyEncoder returns the preprocessing of one of the tiny published models.

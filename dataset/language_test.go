@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/tokenizer"
 	"github.com/dlnode/dlnode/internal/data/source"
+	"github.com/dlnode/dlnode/internal/data/tokenizer"
 )
 
 // prose is a text of n bytes or a little more, with lines, spaces and characters of several bytes.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/data/picture"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 

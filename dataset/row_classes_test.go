@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 func TestRowsHaveTheClassIDsOfTheModel(t *testing.T) {

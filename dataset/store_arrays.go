@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/data/arrays"
+	"github.com/dlnode/dlnode/internal/data/pack"
 )
 
 // This file has the encoding inArrays.

@@ -15,10 +15,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/pack"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/artifact"
 	"github.com/dlnode/dlnode/internal/data/decoded"
+	"github.com/dlnode/dlnode/internal/data/pack"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )

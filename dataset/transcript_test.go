@@ -17,11 +17,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/archive"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/picture"
 	"github.com/dlnode/dlnode/internal/testutil/transcript"
 )
 

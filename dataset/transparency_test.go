@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/data/picture"
 )
 
 // transparentDot returns a PNG file of two transparent pixels, one of which is then painted black.

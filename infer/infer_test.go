@@ -20,8 +20,8 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 func load(name string) *infer.Model { return must(infer.Load(filepath.Join("runs", name))) }

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/nested"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/packing"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/packing"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/internal/sys/socket"

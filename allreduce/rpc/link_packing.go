@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/allreduce/packing"
+	"github.com/dlnode/dlnode/internal/net/packing"
 	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/data/tokenizer"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/format/gguf"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 	"github.com/dlnode/dlnode/internal/interop/onnx"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -178,7 +178,7 @@ func (cmd *exportCommand) writePublished(ctx context.Context, r *run.Run, tuned 
 
 // writeRaw writes the file model.safetensors of a checkpoint, which need not store it.
 func (cmd *exportCommand) writeRaw(r *run.Run, file string) error {
-	content := safetensors.NewEncoder(r.Snapshot.Model)
+	content := tensorfile.NewEncoder(r.Snapshot.Model)
 	if err := files.Write(file, content); err != nil {
 		return err
 	}

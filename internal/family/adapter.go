@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/format/ndarray"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -77,7 +77,7 @@ func (r *Run) ExportAdapter(dir string) (notes []string, err error) {
 		notes = append(notes, fmt.Sprintf("warning: %s is no longer the base of this run, so the adapter gives other results with it "+
 			"(restore that base, or export the whole model)", c.Base))
 	}
-	weights, err := safetensors.NewEncoderWithMetadata(tensors, metadata)
+	weights, err := tensorfile.NewEncoderWithMetadata(tensors, metadata)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/data/picture"
 	"github.com/dlnode/dlnode/nn"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/text"
-	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/data/tokenizer"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/data/tokenizer"
 )
 
 // Encoder converts chats to tokens. It is safe for concurrent use.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/tokenizer"
+	"github.com/dlnode/dlnode/internal/data/tokenizer"
 )
 
 // bench/pretrained/served_prompts.py compares the published templates with llama-server. These have only their ways of asking and answering.

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/parallel"
+	"github.com/dlnode/dlnode/internal/data/picture"
 )
 
 // Kind selects the files that are samples.

@@ -1,6 +1,6 @@
 package guess
 
-import "github.com/dlnode/dlnode/dataset/column"
+import "github.com/dlnode/dlnode/internal/data/column"
 
 // keepStrings makes categories of the strings that would be read as numbers, booleans or gaps, such as 007 and NA.
 // Quantities that hardly repeat stay numeric, since nothing could be learned from them as categories.

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // This file tells integer IDs from quantities. Neighboring values of a quantity, such as an area of 80 and of 81, have

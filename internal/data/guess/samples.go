@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/dlnode/dlnode/dataset/picture"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/archive"
+	"github.com/dlnode/dlnode/internal/data/picture"
 )
 
 // InOneFolder reports whether all files are in the same folder, so that there are no class folders.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 

@@ -1,6 +1,6 @@
 package guess
 
-import "github.com/dlnode/dlnode/dataset/column"
+import "github.com/dlnode/dlnode/internal/data/column"
 
 // namesWeights reports whether a column is named for sample weights. A mere "weight" is as likely to be a mass.
 func (l *evidence) namesWeights(i int) bool {

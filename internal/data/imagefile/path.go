@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/column"
-	"github.com/dlnode/dlnode/dataset/picture"
+	"github.com/dlnode/dlnode/internal/data/column"
+	"github.com/dlnode/dlnode/internal/data/picture"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 

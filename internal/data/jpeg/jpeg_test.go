@@ -39,7 +39,7 @@ func standard(t *testing.T, name string, file []byte) bool {
 // formats returns the JPEG files that the tests of package picture compare with Pillow.
 func formats(t *testing.T) map[string][]byte {
 	t.Helper()
-	text, err := os.ReadFile("../../../dataset/picture/testdata/formats.json")
+	text, err := os.ReadFile("../picture/testdata/formats.json")
 	if err != nil {
 		t.Fatal(err)
 	}

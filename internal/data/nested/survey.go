@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // A Survey finds the shape of some values. The zero value has seen none.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/match"
 )
 

@@ -5,9 +5,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/fmath"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // The evidence required to treat a row as a total, in powers of ten: an ordinary row matches the sums by chance in one of

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // Array is the fitted preprocessing of samples that are arrays of numbers: what the training samples were like, and how

@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 func TestAsinhLimitsOnlyIsolatedOutliers(t *testing.T) {

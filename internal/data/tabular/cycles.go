@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // This file encodes times so that no later time is outside the range of the training rows. A cycle, such as the hour,

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 const someDates = "1970-01-02T01:00 1970-01-05T00:00 1970-02-10T06:00 1970-01-01T12:00"

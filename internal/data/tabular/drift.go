@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // Drift finds the changes of a table that no single field shows: a column that had gaps is now empty, or its numbers

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 )
 

@@ -3,7 +3,7 @@ package tabular
 import (
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // hashedID is shown in place of an ID that is not known. Its index in the embedding would mean nothing to a reader.

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/dlnode/dlnode/dataset/column"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/columnar"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/nested"
 )
 

@@ -1,6 +1,6 @@
 // Package tabular converts the rows of a table to samples. [Fit] infers the column types and computes a [Transform] from the training
 // rows, and an [Encoder] applies the transform to any row, in training and in inference. Package source reads the rows, and package
-// dataset/column parses their fields.
+// internal/data/column parses their fields.
 package tabular
 
 import (

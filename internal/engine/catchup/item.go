@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/allreduce/packing"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/net/packing"
 )
 
 // Item is what a learner receives from a donor: a state, or the log entry of a later state change. An item has the same bytes on all

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/allreduce/packing"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/net/packing"
 	"github.com/dlnode/dlnode/internal/testutil/realdata"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"

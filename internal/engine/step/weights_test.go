@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 )
@@ -37,7 +37,7 @@ func saveTensors(t *testing.T, all ...checkpoint.Tensor) (path string) {
 	path = filepath.Join(t.TempDir(), "w")
 	f, err := os.Create(path)
 	if err == nil {
-		_, err = safetensors.NewEncoder(all).WriteTo(f)
+		_, err = tensorfile.NewEncoder(all).WriteTo(f)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)

@@ -1,5 +1,5 @@
 // Package safetensors parses and validates the header of a safetensors file. It reads no tensor data, so callers can load a whole
-// file (checkpoint/safetensors) or one tensor at a time (internal/interop/weights).
+// file (internal/format/tensorfile) or one tensor at a time (internal/interop/weights).
 package safetensors
 
 import (

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // The module bench runs the manual's program on this metadata, with ONNX Runtime.

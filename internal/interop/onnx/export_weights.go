@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 	"github.com/dlnode/dlnode/internal/interop/weights"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -18,7 +18,7 @@ func WriteWeights(w io.Writer, snap *checkpoint.Snapshot, o Options) (tensors in
 	if err != nil {
 		return 0, err
 	}
-	e, err := safetensors.NewEncoderWithMetadata(all, provenance(snap))
+	e, err := tensorfile.NewEncoderWithMetadata(all, provenance(snap))
 	if err == nil {
 		_, err = e.WriteTo(w)
 	}

@@ -5,8 +5,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/dlnode/dlnode/checkpoint/safetensors"
 	"github.com/dlnode/dlnode/internal/format/escape"
+	"github.com/dlnode/dlnode/internal/format/tensorfile"
 	"github.com/dlnode/dlnode/internal/interop/internal/jobtext"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -128,5 +128,5 @@ func (m *Imported) data() string {
 
 // WriteWeights writes the weights as a safetensors file.
 func (m *Imported) WriteWeights(w io.Writer) (int64, error) {
-	return safetensors.NewEncoder(m.Weights).WriteTo(w)
+	return tensorfile.NewEncoder(m.Weights).WriteTo(w)
 }

@@ -21,8 +21,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/launch/steer"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/outbox"
 	"github.com/dlnode/dlnode/train"

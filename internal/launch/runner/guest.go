@@ -3,7 +3,7 @@ package runner
 import (
 	"context"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/node/agent"
 	"github.com/dlnode/dlnode/internal/node/swarm"
 	"github.com/dlnode/dlnode/internal/rundir"

@@ -23,11 +23,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"

@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/retry"
 )
 
-// Source reads packed data from a bucket. It is a pack.Source, like those in package dataset/pack for web servers and other nodes.
+// Source reads packed data from a bucket. It is a pack.Source, like those in package internal/data/pack for web servers and other nodes.
 type Source struct {
 	*Bucket
 	Log *slog.Logger // is told of long waits; may be nil

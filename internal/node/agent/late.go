@@ -3,7 +3,7 @@ package agent
 import (
 	"slices"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/node/replica"
 )
 

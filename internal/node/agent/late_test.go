@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 func TestALateNodeEndsAlthoughTheLastFactIsOutdated(t *testing.T) {

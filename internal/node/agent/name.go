@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // NameTakenError reports that a live node already has this node's name.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
 )

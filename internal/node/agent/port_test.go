@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/cluster"
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/format/scorecard"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )

@@ -1,6 +1,6 @@
 // Package replica is one node of a cluster as a pure state machine: which nodes train together, the training step,
 // joining, failures and faults. It uses no goroutine, clock, file or socket. Package step has the numerics, package
-// cluster/view the membership protocol.
+// internal/net/view the membership protocol.
 //
 //	World ──── events ────► Host ───► Node ◄───► view.Machine
 //	  ▲                     │  ▲        │
@@ -33,7 +33,7 @@
 //
 //	What happens in a training step?          generation.go, from begin to commit
 //	How do microbatches share statistics?     exchange.go
-//	What happens when a node dies?            GroupDown and settle in generation.go, then cluster/view
+//	What happens when a node dies?            GroupDown and settle in generation.go, then internal/net/view
 //	What happens when a node hangs?           health.go
 //	How does a node join?                     learner.go and transfer.go; donor.go and partial.go on the other side
 //	When is a joining node left out?          entrance.go; link.go measures its link

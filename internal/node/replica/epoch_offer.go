@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // With HostConfig.OfferEpoch, no member changes the state at the end of an epoch before a reader has it. The attempt

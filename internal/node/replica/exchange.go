@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // In an attempt with exchanges, a computation ends at each of them. The ranks then send each other their parts, as the

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // A node has one way out. It saves its state unless that is in doubt, and names the steps that its exit loses.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/train/report"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // reportFinals returns an allreduce.Op.Final that also reports the elements to the node. Any goroutine may call it; elements that arrive

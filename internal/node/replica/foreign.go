@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/node/adoption"
 	"github.com/dlnode/dlnode/train/report"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // The member has been awaited for two minutes, which is longer than every limit.

@@ -3,7 +3,7 @@ package replica
 import (
 	"testing"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/train/report"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // A node that is asked to leave loses no completed step, and exits within seconds however long a step takes:

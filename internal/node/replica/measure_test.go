@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 func TestTheRecentPriceHasOnlyTheWaitsOfTheLastWholeWindow(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // The parts of a step add up to it, and none is negative, so that their sums never decrease.

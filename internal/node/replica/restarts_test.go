@@ -3,7 +3,7 @@ package replica
 import (
 	"testing"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // All cases share one Restarts, in random order.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/train/report"
 )
 

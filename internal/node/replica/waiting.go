@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // Waiting returns what keeps the node from training or from exiting, or "".

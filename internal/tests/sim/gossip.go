@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // peerBelief is what a node's gossip believes about a process. It models memberlist's behavior, not its

@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // Cluster.hook receives every effect that a Host passes to its World (facts, frames, attempts, ops, endings, snapshots,

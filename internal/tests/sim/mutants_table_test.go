@@ -28,7 +28,7 @@ var directedTests = map[string]string{
 // ARCHITECTURE.md.
 var mutants = []mutant{
 	// A stale proposal is accepted. A late message interrupts or restarts a view.
-	{"skip-generation-check", "cluster/view/member.go", []edit{{
+	{"skip-generation-check", "internal/net/view/member.go", []edit{{
 		`case !newer(v.Generation, name, m.generation, m.generationName):`,
 		`case v.Generation == 0:`,
 	}}},
@@ -48,7 +48,7 @@ var mutants = []mutant{
 		`return m, kept, nil`,
 	}}},
 	// A view starts from the smallest acknowledged version. Finished work is lost (I8).
-	{"smallest-version", "cluster/view/proposal.go", []edit{{
+	{"smallest-version", "internal/net/view/proposal.go", []edit{{
 		`start := Start{View: p.view.Name()}`,
 		`start := Start{View: p.view.Name(), Transition: p.responses[p.view.Rank(c.me)].ack.Transition}`,
 	}, {
@@ -75,7 +75,7 @@ var mutants = []mutant{
 	s.setMeta(m)`,
 	}}},
 	// Membership ignores incarnations. A restarted node counts as the dead member (I7).
-	{"incarnation-ignored", "cluster/view/view.go", []edit{{
+	{"incarnation-ignored", "internal/net/view/view.go", []edit{{
 		`func(m Member) bool { return m.Node() == n })`,
 		`func(m Member) bool { return m.ID == n.ID })`,
 	}, {
@@ -91,12 +91,12 @@ var mutants = []mutant{
 	n.emit(CloseGroup{View: g.name})`,
 	}}},
 	// A lost node is excluded forever. It never trains again.
-	{"excluded-forever", "cluster/view/detection.go", []edit{{
+	{"excluded-forever", "internal/net/view/detection.go", []edit{{
 		`p.excludedUntil = ps.now.Add(ps.cfg.Retry << min(p.losses, 8))`,
 		`p.excludedUntil = ps.now.Add(ps.cfg.Retry << 24)`,
 	}}},
 	// A proposal outlives one of its members. One death stops all nodes.
-	{"dead-member-waited-for", "cluster/view/peers.go", []edit{{
+	{"dead-member-waited-for", "internal/net/view/peers.go", []edit{{
 		`if was&^p.marks&available != 0 {`,
 		`if was&^p.marks&available != 0 && !p.gone {`,
 	}}},
@@ -160,26 +160,26 @@ var mutants = []mutant{
 		`vectors := [][]float32{s.params[:s.dense/watchBlocks]}`,
 	}}},
 	// A proposal is acknowledged while the group runs. The view starts from an old version.
-	{"ack-before-quiet", "cluster/view/member.go", []edit{{
+	{"ack-before-quiet", "internal/net/view/member.go", []edit{{
 		`	m.endGroup("another view was accepted")
 	if m.phase == idle {`,
 		`	m.endGroup("another view was accepted")
 	if m.phase != running {`,
 	}}},
 	// A sign of life does not end a suspicion. No view is proposed.
-	{"suspicion-never-cleared", "cluster/view/peers.go", []edit{{
+	{"suspicion-never-cleared", "internal/net/view/peers.go", []edit{{
 		`p.fact, p.gone, p.pinging, p.reporter = f, false, false, Node{}`,
 		`p.fact, p.gone, p.reporter = f, false, Node{}`,
 	}}},
 	// A stopping group ignores a lost member. The last step never ends.
-	{"loss-ignored-while-stopping", "cluster/view/detection.go", []edit{{
+	{"loss-ignored-while-stopping", "internal/net/view/detection.go", []edit{{
 		`	ps.strain(p)
 	if ps.inGroup(n) {`,
 		`	ps.strain(p)
 	if ps.phase == running && ps.inGroup(n) {`,
 	}}},
 	// A node ignores others' final state. A finished run restarts.
-	{"trains-after-the-end", "cluster/view/peers.go", []edit{{
+	{"trains-after-the-end", "internal/net/view/peers.go", []edit{{
 		`if p.fact.Finished {`,
 		`if p.fact.Finished && p.fact.Entry == 0 {`,
 	}}},
@@ -189,7 +189,7 @@ var mutants = []mutant{
 		`return version > 0 && h.savedVersion > version`,
 	}}},
 	// min_nodes applies to the first view only. Too few nodes train.
-	{"min-nodes-only-at-start", "cluster/view/coordinator.go", []edit{{
+	{"min-nodes-only-at-start", "internal/net/view/coordinator.go", []edit{{
 		`case here < c.cfg.MinNodes:`,
 		`case c.last == nil && here < c.cfg.MinNodes:`,
 	}}},
@@ -240,7 +240,7 @@ var mutants = []mutant{
 		`catchup.Window(l.transfers[0].body, uint64(r.span.lo)`,
 	}}},
 	// The majority is reported as faulty. Correct nodes are expelled (I9).
-	{"majority-ignored", "cluster/view/faults.go", []edit{{
+	{"majority-ignored", "internal/net/view/faults.go", []edit{{
 		`if string(d) != major {`,
 		`if string(d) == major && len(count) > 1 {`,
 	}}},
@@ -326,7 +326,7 @@ var mutants = []mutant{
 		all[i].version = newest`,
 	}}},
 	// The state of a failed node is forgotten. A joining node trains from step 0 in silence.
-	{"later-state-dropped", "cluster/view/later.go", []edit{{
+	{"later-state-dropped", "internal/net/view/later.go", []edit{{
 		`return valid && !p.forgone &&`,
 		`return valid && !p.gone && !p.forgone &&`,
 	}}},

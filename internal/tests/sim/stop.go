@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/cluster/view"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // stopLimit is the time within which a node must exit after it is asked to leave or to stop, whatever the others and its disk do.

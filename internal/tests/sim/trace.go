@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dlnode/dlnode/cluster/view"
+	"github.com/dlnode/dlnode/internal/net/view"
 )
 
 // trace is the human-readable log of a schedule. It is off when many seeds run; enabling it does not change the history.

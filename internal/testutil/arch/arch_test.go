@@ -83,7 +83,7 @@ func TestEachRuleReportsCodeThatBreaksIt(t *testing.T) {
 		{"nn/x.go", `import _ "gonum.org/v1/gonum/mat"`, "may not be imported here"},
 		{"nn/x.go", `import _ "net/http"`, "imports net/http"},
 		{"nn/x.go", `import _ "math/rand/v2"`, "imports math/rand/v2"},
-		{"cluster/view/x.go", `import clock "time"; var now = clock.Now()`, "uses time.Now"},
+		{"internal/net/view/x.go", `import clock "time"; var now = clock.Now()`, "uses time.Now"},
 		{"shard/x.go", `import "math"; var one = math.Exp(0)`, "uses math.Exp"},
 		{"nn/x.go", `import "math"; var one = math.FMA(1, 1, 0)`, "uses math.FMA"},
 		{"optim/x.go", `func f() { go f() }`, "starts a goroutine"},
@@ -108,7 +108,7 @@ func TestEachRuleReportsCodeThatBreaksIt(t *testing.T) {
 }
 
 func TestAVariableNamedLikeAPackageIsAllowed(t *testing.T) {
-	s, err := parse("cluster/view/x.go", []byte(`package x; import "time"
+	s, err := parse("internal/net/view/x.go", []byte(`package x; import "time"
 		type clock struct{ Now func() int }
 		func f(time clock) int { return time.Now() }
 		var d time.Duration`))

@@ -43,7 +43,7 @@ var namedByTheUser = strings.Fields(`
 	cmd/dlnode/cmd_job_probe.go
 	job/parse.go tune/search/search.go internal/draft/ internal/rundir/started.go
 	internal/launch/runner/shared_dir.go internal/launch/dispatch/hostfile.go
-	dataset/pack/ dataset/store_reader.go dataset/record_keys.go dataset/tokenizer/file.go internal/data/imagefile/
+	internal/data/pack/ dataset/store_reader.go dataset/record_keys.go internal/data/tokenizer/file.go internal/data/imagefile/
 	internal/interop/onnx/import.go internal/interop/weights/weights.go internal/format/gguf/reader.go
 	internal/engine/task/weights.go internal/data/hub/digest.go`)
 

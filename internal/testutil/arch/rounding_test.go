@@ -112,7 +112,7 @@ func TestNoCompilerFusesWhatIsWrittenApart(t *testing.T) {
 }
 
 func TestANewPackageIsCheckedForFusion(t *testing.T) {
-	all := []source{{path: "novel/a.go"}, {path: "novel/b.go"}, {path: "cluster/view/a.go"}, {path: "tests/a_test.go", test: true}}
+	all := []source{{path: "novel/a.go"}, {path: "novel/b.go"}, {path: "internal/net/view/a.go"}, {path: "tests/a_test.go", test: true}}
 	if got := exactPackages(all, ".go"); !slices.Equal(got, []string{"./novel"}) {
 		t.Errorf("the checked packages are %q, want ./novel", got)
 	}

@@ -39,7 +39,7 @@ var layers = map[string]string{
 	"internal/interop": bottom + "nn checkpoint dataset job internal/recipe internal/data/hub internal/data/tabular internal/family",
 	"internal/family":  bottom + "nn checkpoint dataset job internal/recipe internal/interop/weights internal/data",
 	"tune":             bottom + "nn job",
-	"gonumblas":        bottom + "allreduce/packing",
+	"gonumblas":        bottom,
 	".":                "", // the overview
 	"examples":         "",
 	"deploy/k8s":       "",
@@ -72,7 +72,7 @@ var middle = []string{"cluster", "allreduce", "shard", "nn", "optim", "checkpoin
 
 // libraries lists where each outside library may be imported: a pattern of files, or a directory with all below it.
 var libraries = map[string][]string{
-	"github.com/cespare/xxhash/v2":     {"internal/data/record/", "dataset/column/id.go"},
+	"github.com/cespare/xxhash/v2":     {"internal/data/record/", "internal/data/column/id.go"},
 	"github.com/gofrs/flock":           {"internal/sys/files/"},
 	"github.com/hashicorp/memberlist":  {"cluster/gossip*.go"},
 	"google.golang.org/grpc":           {"allreduce/rpc/", "internal/net/"},
@@ -84,13 +84,13 @@ var libraries = map[string][]string{
 	"golang.org/x/sys":                 {"internal/testutil/rig/", "internal/compute/kernel/", "internal/data/pixel/", "cmd/dlnode/*_test.go", "internal/sys/"},
 	"gonum.org/v1/plot":                {"internal/launch/chart/"},
 	"codeberg.org/go-fonts/liberation": {"internal/launch/chart/"},
-	"golang.org/x/image":               {"internal/launch/chart/", "dataset/picture/"},
+	"golang.org/x/image":               {"internal/launch/chart/", "internal/data/picture/"},
 	"golang.org/x/text":                {"dataset/", "internal/data/", "internal/format/charset/"},
-	"github.com/bep/imagemeta":         {"dataset/picture/"},
+	"github.com/bep/imagemeta":         {"internal/data/picture/"},
 	"golang.org/x/sync":                {"dataset/", "internal/interop/transformers/", "cmd/dlnode/", "internal/data/", "internal/engine/", "internal/launch/", "infer/"},
 	"gonum.org/v1/gonum": {"gonumblas/", "internal/compute/confidence/", "internal/recipe/similarity.go",
 		"cmd/dlnode/internal/bench/"},
-	"github.com/klauspost/compress": {"allreduce/packing/", "internal/node/pull/", "internal/data/compressed/",
+	"github.com/klauspost/compress": {"internal/net/packing/", "internal/node/pull/", "internal/data/compressed/",
 		"internal/data/table/parquet_codecs.go"},
 	"github.com/andybalholm/brotli":  {"internal/data/table/parquet_codecs.go"},
 	"github.com/pierrec/lz4/v4":      {"internal/data/table/parquet_codecs.go"},
@@ -115,10 +115,10 @@ var testLibraries = []string{
 var pure = []string{
 	"internal/compute/rng/", "internal/compute/fmath/", "internal/compute/kernel/", "internal/compute/delta/", "internal/format/field/", "internal/node/speedup/", "internal/node/joining/",
 	"internal/compute/program/",
-	"cluster/view/", "allreduce/*.go", "allreduce/exact/", "allreduce/packing/", "shard/", "nn/", "optim/", "tune/*.go", "dataset/augment/",
+	"internal/net/view/", "allreduce/*.go", "allreduce/exact/", "internal/net/packing/", "shard/", "nn/", "optim/", "tune/*.go", "dataset/augment/",
 	"internal/data/jpeg/", "internal/data/pixel/",
 	"checkpoint/snapshot.go", "checkpoint/manifest.go", "checkpoint/blob.go", "checkpoint/policy.go",
-	"checkpoint/safetensors/", "internal/format/safetensors/", "internal/format/ndarray/", "internal/net/wire/",
+	"internal/format/tensorfile/", "internal/format/safetensors/", "internal/format/ndarray/", "internal/net/wire/",
 	"internal/node/replica/", "internal/node/adoption/",
 	"internal/engine/step/task.go", "internal/engine/step/identity.go", "internal/engine/step/state.go", "internal/engine/step/checksums.go",
 	"internal/engine/step/snapshot.go", "internal/engine/step/attempt.go", "internal/engine/step/header.go", "internal/engine/step/judge.go",
@@ -178,7 +178,7 @@ func importProblems(s source) (bad []string) {
 
 // withoutLibraries lists packages with the libraries that they must not link, by however many imports.
 var withoutLibraries = map[string][]string{
-	"cluster/view":          networkLibraries,
+	"internal/net/view":     networkLibraries,
 	"infer":                 networkLibraries,
 	"internal/engine/step":  networkLibraries,
 	"train":                 {"github.com/minio", "github.com/aws"},

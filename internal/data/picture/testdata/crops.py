@@ -1,7 +1,7 @@
 """Records what timm and Transformers make of small images, for the tests of package picture.
 
     python3 -m venv venv && venv/bin/pip install timm transformers
-    venv/bin/python dataset/picture/testdata/crops.py > dataset/picture/testdata/crops.json
+    venv/bin/python internal/data/picture/testdata/crops.py > internal/data/picture/testdata/crops.json
 
 Each case has the size of an image, which the test generates as image() does, the steps, and the SHA-256 of the resulting bytes.
 """

@@ -1,7 +1,7 @@
 """Records what Pillow makes of files as cameras, scanners and programs write them, for the tests of package picture.
 
     python3 -m venv venv && venv/bin/pip install pillow     # and jpegtran, of libjpeg-turbo
-    venv/bin/python dataset/picture/testdata/kinds.py > dataset/picture/testdata/kinds.json
+    venv/bin/python internal/data/picture/testdata/kinds.py > internal/data/picture/testdata/kinds.json
 
 Each case is a file and the pixels of ImageOps.exif_transpose(Image.open(file)).convert("RGB"). A JPEG without its end is
 compared with the whole one, since Pillow rejects it.

@@ -2,7 +2,7 @@
 tests of package picture.
 
     python3 -m venv venv && venv/bin/pip install pillow
-    venv/bin/python dataset/picture/testdata/formats.py > dataset/picture/testdata/formats.json
+    venv/bin/python internal/data/picture/testdata/formats.py > internal/data/picture/testdata/formats.json
 
 Each case is a file and the pixels of Image.open(file).convert("RGB"), at its own
 size. The image is a smooth one with an edge: noise would measure how libjpeg and Go

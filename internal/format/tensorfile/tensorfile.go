@@ -1,5 +1,5 @@
-// Package safetensors reads and writes named float32 tensors in the safetensors format; most users don't need it, since package
-// checkpoint saves models and internal/interop/weights reads files of any dtype.
+// Package tensorfile reads and writes the named tensors of a checkpoint, as a whole file in the safetensors format.
+// Package internal/format/safetensors has the header, and internal/interop/weights reads files of any dtype.
 //
 //	┌────────────┬──────────────────────────────┬───────────────────────────┐
 //	│ N, 8 bytes │ header, N bytes of JSON      │ data, float32, row-major, │
@@ -12,7 +12,7 @@
 //
 // Read accepts every F32 file that the specification allows. Files may be corrupt or untrusted, so every length is checked against the
 // file size before memory is allocated.
-package safetensors
+package tensorfile
 
 import (
 	"bufio"

@@ -1,7 +1,7 @@
 """Records what Pillow makes of small images, for the tests of package picture.
 
     python3 -m venv venv && venv/bin/pip install pillow
-    venv/bin/python dataset/picture/testdata/golden.py > dataset/picture/testdata/golden.json
+    venv/bin/python internal/data/picture/testdata/golden.py > internal/data/picture/testdata/golden.json
 
 Each case is a PNG file, a size, a filter and a colour, and the bytes that Pillow
 makes of it: Image.open, convert, resize.
