@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,7 +119,7 @@ func (cmd *exportCommand) write(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := run.CheckIsModel(); err != nil {
+	if err := cmp.Or(run.CheckIsModel(), exit(codeData, run.CheckUnharmed())); err != nil {
 		return err
 	}
 	cmd.noteUnfinished(run)

@@ -94,6 +94,29 @@ func (r *Run) Unfinished() string {
 	return fmt.Sprintf("this model is from an unfinished run: step %d, with %d of %d epochs completed", state.Step, len(state.History), maths.Epochs)
 }
 
+// CheckUnharmed returns an error if the model is from an unfinished night that has learned a bad period, unless the
+// user has named its checkpoint.
+func (r *Run) CheckUnharmed() error {
+	var state step.Meta
+	if r.Checkpoints == nil || r.Checkpoints.Single || json.Unmarshal(r.Snapshot.Meta, &state) != nil {
+		return nil
+	}
+	if state.PeriodStart == nil || state.Next == step.Finish || state.Next == step.Done {
+		return nil
+	}
+	maths, err := r.Maths()
+	if err != nil {
+		return err
+	}
+	harm := state.Harm((&job.Job{Maths: *maths}).Named().Figures())
+	if harm == "" {
+		return nil
+	}
+	const text = "%s has no finished night, and its model has learned %s (repeat the training command, and follow " +
+		"its advice; to use this model anyway, name %s)"
+	return fmt.Errorf(text, r.Name, harm, r.Path)
+}
+
 // OpenRun opens the checkpoint at a path, or the newest checkpoint below that path.
 func (l Loader) OpenRun(path string) (*Run, error) { return l.openRun(path, nil) }
 
@@ -118,7 +141,11 @@ func (l Loader) ReportCorrupt(path string, err error) {
 
 // OpenModel is like OpenRun, but also opens a published model that has a head.
 func (l Loader) OpenModel(ctx context.Context, path string) (*Run, error) {
-	return l.openModel(ctx, path, nil, false)
+	r, err := l.openModel(ctx, path, nil, false)
+	if err != nil {
+		return r, err
+	}
+	return r, r.CheckUnharmed()
 }
 
 // OpenToEvaluate is like OpenModel, but opens a text encoder without a head as an embedding model, and drops the

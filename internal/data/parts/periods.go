@@ -210,6 +210,25 @@ func (b *Binding) describe(period *supply.Period, groups []group, isLast bool) {
 	if len(fresh) > 1 {
 		period.Fresh += ".." + string(fresh[len(fresh)-1])
 	}
+	if isLast && len(fresh) > 0 && lastTime(groups) != groups[0].time() {
+		first := slices.IndexFunc(groups, func(g group) bool { return g.time() == fresh[0] })
+		period.Spans = spansOf(groups[first:], period.End)
+	}
+}
+
+// spansOf divides the groups that end before a sample into a few spans, the last one first. It leaves out the first
+// groups if they are too small to be judged.
+func spansOf(groups []group, end int) (spans []supply.Span) {
+	const most, fewestRows = 8, 500
+	least := max(fewestRows, rowsIn(groups)/most)
+	span := supply.Span{Lo: end, Hi: end}
+	for i, g := range slices.Backward(groups) {
+		span.Lo, span.From, span.To = span.Lo-g.rows, string(g.time()), cmp.Or(span.To, string(g.time()))
+		if span.Hi-span.Lo >= least && (i == 0 || groups[i-1].time() != g.time()) {
+			spans, span = append(spans, span), supply.Span{Lo: span.Lo, Hi: span.Lo}
+		}
+	}
+	return spans
 }
 
 // bindPeriods is bind for a table that is cut into periods. Its columns are those of the parts that are fitted.

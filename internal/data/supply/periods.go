@@ -31,6 +31,16 @@ type Period struct {
 	Accepted bool
 
 	EndsFirstNight bool // it is the last period of its night, and no night has finished before
+
+	// Spans divides the fresh times of a night's last period, whose scores would hide a fault of only some of them.
+	// It is nil for other periods, and for a period with a single time.
+	Spans []Span
+}
+
+// A Span is a range of the samples of a period that has all those of some times.
+type Span struct {
+	Lo, Hi   int
+	From, To string // its first and its last time, as in a job
 }
 
 // A Night says which of its data a run has. The zero value is that of data without periods.

@@ -43,16 +43,30 @@ type FirstNight struct {
 // CheckEnd is [CheckPeriod] for the night's last period. It also returns an error if no sound period has followed an
 // earlier bad one.
 func (n FirstNight) CheckEnd(last report.Period, times string) error {
-	f := n.openFault(append(slices.Clip(n.Learned), last))
-	if f == nil || f.first.Number == last.Number {
+	all := append(slices.Clip(n.Learned), last)
+	f := n.openFault(all)
+	if f == nil {
 		return CheckPeriod(last, times, n.Learned, n.Scalars)
+	}
+	i := slices.IndexFunc(all, func(p report.Period) bool { return p.Number == f.first.Number })
+	since := []string{joinTimes(firstFaultyTime(all, i, n.Scalars), "..", last.LastGroup)}
+	if f.first.Number == last.Number {
+		return CheckPeriod(last, since[0], n.Learned, n.Scalars)
 	}
 	const text = "period %d, %s, %s, and the later periods do not show that the fault has ended. " +
 		"The night stops, since its model may be harmed. Correct the faulty rows, or exclude their times: " +
 		"for all since then, add %s to periods in the job. To learn them as they are, add %s. Then repeat the command"
-	since := []string{joinTimes(f.first.From, "..", last.LastGroup)}
 	exclude, accept := advice.Set("exclude", since), advice.Set("accept", since)
 	return fmt.Errorf(text, f.first.Number, PeriodTimes(f.first), f.problem, exclude, accept)
+}
+
+// Harm describes the first period of a fault that the learned periods end in, or returns "".
+func (n FirstNight) Harm() string {
+	f := n.openFault(n.Learned)
+	if f == nil || f.first.Samples < fewestToJudge {
+		return ""
+	}
+	return fmt.Sprintf("period %d, %s, which %s", f.first.Number, PeriodTimes(f.first), f.problem)
 }
 
 // openFault returns the fault that some periods end in, or nil.

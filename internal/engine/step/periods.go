@@ -2,6 +2,7 @@ package step
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
@@ -10,7 +11,9 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/job"
@@ -87,16 +90,59 @@ func (t *Task) checkPeriod(s *State, a *Attempt, vd *Verdict) error {
 		return nil
 	}
 	scored := t.scorePeriod(s, a, vd)
+	var err error
 	if period.EndsFirstNight {
-		night := diagnose.FirstNight{
-			Learned: s.Periods, TrainingLosses: map[int]float64{}, Scalars: t.Scalars(), Unselected: t.Supply.Unselected,
-		}
-		for _, e := range s.History {
-			night.TrainingLosses[t.Night().First+e.Epoch] = float64(e.Train[0])
-		}
-		return night.CheckEnd(scored, period.Fresh)
+		err = firstNight(&s.Meta, t.Night().First, t.Scalars(), t.Supply.Unselected).CheckEnd(scored, period.Fresh)
+	} else {
+		err = diagnose.CheckPeriod(scored, period.Fresh, s.Periods, t.Scalars())
 	}
-	return diagnose.CheckPeriod(scored, period.Fresh, s.Periods, t.Scalars())
+	if err != nil {
+		return err
+	}
+	valid := float64(vd.Count) / float64(max(1, vd.Count+vd.found.skipped))
+	return t.checkSpans(s, scored, valid, period.Spans)
+}
+
+// firstNight returns what a state has learned. earlier is the number of periods before its night.
+func firstNight(m *Meta, earlier int, scalars []string, unselected float64) diagnose.FirstNight {
+	losses := map[int]float64{}
+	for _, e := range m.History {
+		losses[earlier+e.Epoch] = float64(e.Train[0])
+	}
+	return diagnose.FirstNight{Learned: m.Periods, TrainingLosses: losses, Scalars: scalars, Unselected: unselected}
+}
+
+// Harm describes the bad period from which the model of an unfinished night has not recovered, or returns "".
+func (m *Meta) Harm(scalars []string) string {
+	if m.PeriodStart == nil {
+		return ""
+	}
+	const anyShare = 1 // a period without rows does no harm
+	return firstNight(m, max(0, m.PeriodStart.Period-len(m.History)), scalars, anyShare).Harm()
+}
+
+// checkSpans scores each span of a period alone, and returns an error if some are bad. Each node does all of that, so
+// that neither the headers nor the state need more sums. The scores do not depend on the node. valid is the share of
+// the rows that are not skipped.
+func (t *Task) checkSpans(s *State, period report.Period, valid float64, spans []supply.Span) error {
+	const mostScored = 20_000 // samples of a span
+	if t.Backbone != nil {    // the state lacks its weights
+		return nil
+	}
+	var scored []report.Period
+	for _, span := range slices.Backward(spans) {
+		data := dataset.Slice(t.Train, max(span.Lo, span.Hi-mostScored), span.Hi)
+		v, err := t.Evaluate(context.Background(), s.params, data)
+		if err != nil {
+			return fmt.Errorf("scoring the rows of %s: %w", span.From, err)
+		}
+		own := report.Period{From: span.From, To: span.To, LastGroup: span.To, Samples: uint64(valid * float64(data.Len()))}
+		for _, x := range v.Scalars {
+			own.Scores = append(own.Scores, report.Number(x))
+		}
+		scored = append(scored, own)
+	}
+	return diagnose.CheckSpans(period, scored, s.Periods, t.Scalars())
 }
 
 // beginPeriod commits the evaluation of a period, after it has copied the state.
