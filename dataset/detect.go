@@ -51,6 +51,10 @@ type Hints struct {
 	// the dates must show their order.
 	DateOrder string
 
+	// NAValues declares missing-value markers, as pairs COLUMN=VALUE that are separated by commas. An empty VALUE says
+	// that the numbers or classes of the column are real, even if they look like markers.
+	NAValues string
+
 	// IDs names columns of a table that get an embedding, besides those that are detected, separated by commas.
 	IDs string
 
@@ -164,12 +168,22 @@ func (p *probe) applyHints(g *Guess) error {
 		return fmt.Errorf("ids names columns of a table, but %s is read as %s", p.path, diag.DataName(g.Spec.Kind()))
 	case p.DateOrder != "" && !hasDateOrder(g.Spec):
 		return fmt.Errorf("date_order: %s is read as %s, which has no dates", p.path, diag.DataName(g.Spec.Kind()))
+	case p.NAValues != "" && !hasMarkers(g.Spec):
+		return fmt.Errorf("na_values: %s is read as %s, which has no markers", p.path, diag.DataName(g.Spec.Kind()))
 	case p.wantsPeriods() && d.Periods == nil:
 		return fmt.Errorf("periods: %s is not a table of Parquet files with numeric and categorical columns", p.path)
 	case p.Encoding != "":
 		*d.encoding = p.Encoding
 	}
 	return nil
+}
+
+func hasMarkers(spec Spec) bool {
+	switch spec.(type) {
+	case *CSV, *NPZ:
+		return true
+	}
+	return false
 }
 
 func hasDateOrder(spec Spec) bool {

@@ -39,6 +39,8 @@ type Env struct {
 	// TableAt is the address of a table that is read in place. With Peers, only the description of the table comes from
 	// them, and its rows are read from there. Other data ignores it.
 	TableAt string
+	// LiteralArrays accepts the targets of arrays as Keras does, even if they look like missing-value markers.
+	LiteralArrays bool
 
 	kept    *source.Kept // the files that detection has parsed; may be nil
 	sampled *parts.Kept  // the row groups that it has downloaded; may be nil

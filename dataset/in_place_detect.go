@@ -95,7 +95,7 @@ func (p *probe) surveyParts(
 		return nil, 0, err
 	}
 	known.Header, known.Target, known.IDs, known.Task = true, p.Target, p.IDs, p.Task
-	known.DateOrder = p.DateOrder
+	known.DateOrder, known.NAValues = p.DateOrder, p.NAValues
 	known.Rows = int(table.Selected(sample) * float64(table.Len(split.Train)))
 	t := &labeledRows{rows: rows}
 	t.Task, err = guess.Table(ctx, sample, rows.Path, known)

@@ -36,6 +36,8 @@ type NPZ struct {
 	Normalize       string `yaml:"normalize,later,omitempty" json:"normalize,omitempty"`               // normalization of each feature on the last axis, instead of scale: "standard" (mean 0, standard deviation 1), "minmax" (0 to 1), or by default "none"
 	NormalizeTarget string `yaml:"normalize_target,later,omitempty" json:"normalize_target,omitempty"` // normalization of regression targets, with the options of normalize; predictions and mean errors are reported in the original units, but the loss is not
 
+	KeepMarkers bool `yaml:"keep_markers,later,omitempty" json:"keep_markers,omitempty"` // learn regression targets that look like missing-value markers, such as -999, instead of rejecting the job
+
 	RowOrder `yaml:",inline"`
 }
 
@@ -78,6 +80,9 @@ func detectNPZ(ctx context.Context, p *probe) (*Guess, error) {
 	}
 	spec := &NPZ{Path: p.path, X: a.X, Y: a.Y, XTest: a.XTest, YTest: a.YTest, Classes: a.Classes, Scale: a.Scale}
 	spec.Normalize, spec.NormalizeTarget = a.Normalize, a.NormalizeTarget
+	if spec.KeepMarkers = p.NAValues == a.Y+"="; p.NAValues != "" && !spec.KeepMarkers {
+		return nil, fmt.Errorf("na_values: arrays have no missing values; only %s= is valid, and declares that", a.Y)
+	}
 	note := fmt.Sprintf("Array %s is assumed to be the input, and %s the target", a.X, a.Y)
 	return &Guess{Spec: spec, Notes: []string{note}}, nil
 }
@@ -92,6 +97,9 @@ func (z *NPZ) jobFields(bool) trait.Fields {
 	f.Add("scale", unless(z.Scale, 1), "inputs are divided by this value")
 	f.Add("normalize", z.Normalize, "each feature gets mean 0 and standard deviation 1")
 	f.Add("normalize_target", z.NormalizeTarget, "likewise the target; predictions are in its original units")
+	if z.KeepMarkers {
+		f.Add("keep_markers", true, "targets such as -999 are real values")
+	}
 	return f
 }
 
@@ -246,13 +254,20 @@ func (z *NPZ) describe(ctx context.Context, env Env, s arraySplit) (info Info, e
 	}
 	s.x.Rounds, s.y.Rounds = true, true // writing the samples checks that
 	survey.Unrounded = !s.rounds && (s.x.IsWide() || s.y.IsWide() && z.Classes == 0)
+	var markers []tabular.MarkerSurvey // of each target
+	if z.findsMarkers(env) {
+		markers = make([]tabular.MarkerSurvey, min(info.Target, mostMarkedTargets))
+	}
 	var x64, y64 []float64
 	err = z.each(ctx, s, info, func(_ int, x, y []float32) error {
 		x64, y64 = s.unrounded(s.x, x64, x, z.Scale), s.unrounded(s.y, y64, y, 1)
 		survey.Add(x64, y64)
+		for k := range markers {
+			markers[k].Add(y64[k], 1)
+		}
 		return nil
 	})
-	if err != nil {
+	if err = cmp.Or(err, z.rejectMarkers(markers)); err != nil {
 		return info, err
 	}
 	if err := survey.CheckPrecision(z.Scale); err != nil && env.Fitted == nil { // a model brings its own normalization
@@ -262,6 +277,30 @@ func (z *NPZ) describe(ctx context.Context, env Env, s arraySplit) (info Info, e
 	fitted.Classes = z.Classes
 	info.Preprocess = &Preprocess{Array: fitted}
 	return info, inheritArray(info, env.Fitted)
+}
+
+// mostMarkedTargets is the number of targets of a sample in which markers are sought.
+const mostMarkedTargets = 100
+
+// findsMarkers reports whether missing-value markers are sought in the targets.
+func (z *NPZ) findsMarkers(env Env) bool {
+	isLiteral := z.KeepMarkers || env.LiteralArrays || numerics.LiteralMarkers.In(env.Numerics)
+	return z.Classes == 0 && !isLiteral
+}
+
+// rejectMarkers fails if one of the targets seems to have a missing-value marker.
+func (z *NPZ) rejectMarkers(targets []tabular.MarkerSurvey) error {
+	for k := range targets {
+		found := targets[k].OfTarget()
+		if value := cmp.Or(found.String(), found.Doubtful); value != "" {
+			const finding = "%s: array %s: %s is unlike the other targets, and may mark missing ones"
+			return &tabular.MarkerError{
+				Column: z.Y, Value: value, IsArray: true, Finding: fmt.Sprintf(finding, z.Path, z.Y, value),
+				Remedy: "if it does, remove those samples; if it is a real value, set keep_markers: true",
+			}
+		}
+	}
+	return nil
 }
 
 // inheritArray replaces the parts of the preprocessing of some arrays that a trained model has. model may be nil. A

@@ -227,6 +227,7 @@ func (p *probe) surveyRows(ctx context.Context, rows Table) (*labeledRows, error
 		}
 		known := guess.Known{Header: rows.Header, Target: p.Target, IDs: p.IDs, Input: p.Input, Task: p.Task}
 		known.DateOrder, known.Frame, t.keepOrder = p.DateOrder, p.Frame, p.Frame
+		known.NAValues = p.NAValues
 		t.Task, err = guess.Table(ctx, table, rows.Path, known)
 		if len(table.Test) == 0 && !p.Frame {
 			t.rows.TestSplit = guess.TestSplit(len(table.Train))

@@ -53,8 +53,9 @@ type initCommand struct {
 	link     draft.Link     // 0 if it is not given
 	settings draft.Settings // the values of the flags in draft.SettingNames that were given
 
-	optimizer string // as in draft.Request
-	dateOrder string // as in dataset.Hints
+	optimizer string   // as in draft.Request
+	dateOrder string   // as in dataset.Hints
+	naValues  []string // likewise
 
 	name     string // of the job; "" is that of the data
 	override string // as in draft.Request
@@ -113,6 +114,9 @@ func (cmd *initCommand) add(c *cobra.Command) {
 	addPlanningFlags(c, &cmd.machines, &cmd.link)
 	addEncodingFlag(c, &cmd.encoding)
 	addDateOrderFlag(c, &cmd.dateOrder)
+	addMarkers := func(pairs string) error { cmd.naValues = append(cmd.naValues, pairs); return nil }
+	fl.Var(funcFlag{"string", addMarkers}, "na-values", "`column=value` that marks a missing value, such as age=99; "+
+		"age= declares all values of the column real; may be repeated")
 	fl.StringVar(&cmd.prompt, "prompt", "", "`column` with the user's message of each chat, or several separated by commas; for retrieval, that of the queries (default inferred from the data)")
 	cmd.settings = draft.Settings{}
 	cmd.addSetting(c, draft.Epochs, "int", "`number` of epochs")
@@ -165,10 +169,21 @@ func (cmd *initCommand) flags() (args []string) {
 	add("where", strings.Join(cmd.where, "; "), "")
 	add("encoding", cmd.encoding, "")
 	add("date-order", cmd.dateOrder, "")
+	add("na-values", strings.Join(cmd.naValues, ","), "")
 	add("optimizer", cmd.optimizer, "")
 	add("machines", strconv.Itoa(cmd.machines), "1")
 	add("link", strings.ReplaceAll(cmp.Or(cmd.link, draft.Gigabit).String(), " ", ""), "1Gbit/s")
 	return args
+}
+
+// askAbout returns the error for a marker, with flags instead of the fields of a job that has not been written.
+func (cmd *initCommand) askAbout(e *tabular.MarkerError) error {
+	declaring := func(value string) advice.Command { return cmd.command().Flag("na-values", e.Column+"="+value) }
+	missing := advice.To("If it does, skip those rows", declaring(e.Value))
+	if e.IsArray {
+		missing = "If it does, remove those samples from the arrays."
+	}
+	return fmt.Errorf("%s\n%s\n%s", e.Finding, missing, advice.To("If it is a real value", declaring("")))
 }
 
 // listExamples prints the names that the command accepts in place of a path.
@@ -232,6 +247,8 @@ func (cmd *initCommand) job(ctx context.Context, data string) (string, error) {
 		return "", fmt.Errorf("%w\nTo fine-tune a small one:\n  %s", err, cmd.command().Flag("from", smallChatModel))
 	} else if errors.Is(err, tabular.ErrAmbiguousDate) {
 		return "", fmt.Errorf("%w\nFor this command, add --date-order day or --date-order month", err)
+	} else if marker, ok := errors.AsType[*tabular.MarkerError](err); ok {
+		return "", exit(codeData, cmd.askAbout(marker))
 	} else if err != nil {
 		return "", suggestEncoding(err)
 	}
@@ -311,6 +328,7 @@ func (cmd *initCommand) request(name string) draft.Request {
 		Optimizer: cmd.optimizer,
 	}
 	r.Hints.IDs, r.Hints.Periods, r.Hints.DateOrder = strings.Join(cmd.ids, ","), cmd.periods, cmd.dateOrder
+	r.Hints.NAValues = strings.Join(cmd.naValues, ",")
 	if cmd.opened != nil {
 		r.Opened, r.Notify = cmd.opened, cmd.notify
 	}

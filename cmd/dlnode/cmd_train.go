@@ -32,7 +32,8 @@ type trainCommand struct {
 
 // trainInitFlags are the flags that train shares with init.
 var trainInitFlags = slices.Concat(
-	strings.Fields("from task target ids periods where prompt encoding date-order optimizer machines link output"),
+	strings.Fields("from task target ids periods where prompt encoding date-order na-values"),
+	strings.Fields("optimizer machines link output"),
 	draft.SettingNames,
 )
 

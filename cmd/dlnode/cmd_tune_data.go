@@ -12,7 +12,7 @@ import (
 
 // tuneInitFlags are the flags that tune shares with init.
 var tuneInitFlags = slices.Concat(
-	strings.Fields("from task target ids where periods prompt encoding date-order optimizer output"),
+	strings.Fields("from task target ids where periods prompt encoding date-order na-values optimizer output"),
 	draft.SettingNames,
 )
 

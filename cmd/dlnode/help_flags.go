@@ -31,7 +31,7 @@ var usualFlags = map[string]string{
 var flagGroups = []struct{ title, flags string }{
 	{"Hyperparameters", strings.Join(draft.SettingNames, " ") + " optimizer"},
 	{"Data", "task ids periods prompt where encoding job data data-cache as column pair image-dir " +
-		"decimal date-order missing"},
+		"decimal date-order na-values missing"},
 	{"Scores", "records threshold worst answers plots"},
 	{"Generation", "system tools no-thinking max-tokens temperature top-k top-p repetition-penalty seed"},
 	{"Measurement", "kinds time rounds transport tls rate"},

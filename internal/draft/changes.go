@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/supply"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/task"
@@ -171,7 +172,23 @@ func (f *File) Successor() advice.Command {
 // newJobCommand returns the command that writes and trains a successor to the job file. by is the command that names
 // the data.
 func (f *File) newJobCommand(by string) advice.Command {
-	return stored(by).With(f.fieldFlags()...).With(f.nodeFlags()...).Flag("output", rundir.NextJobFile(f.JobFile))
+	command := stored(by).With(f.fieldFlags()...).With(f.keptMarkers(by)...)
+	return command.With(f.nodeFlags()...).Flag("output", rundir.NextJobFile(f.JobFile))
+}
+
+// keptMarkers returns the flags for the columns whose values the user has declared real in the job file, so that its
+// successor does not take them for markers again. by is as for newJobCommand.
+func (f *File) keptMarkers(by string) (flags []string) {
+	table, ok := f.Job.Data.(*dataset.CSV)
+	if !ok || strings.Contains(by, " --from ") {
+		return nil
+	}
+	for _, v := range table.NAValues {
+		if v.Value == "" && v.Column != "" && !strings.Contains(by, v.Column+"=") {
+			flags = append(flags, "--na-values", v.Column+"=")
+		}
+	}
+	return flags
 }
 
 // Outgrown returns a remark and a command if dlnode train wrote the job for far fewer samples, and otherwise "". f may be nil.

@@ -152,6 +152,10 @@ func (e *earlierJob) checkHints(h dataset.Hints, spec *dataset.CSV) error {
 	if targets := strings.Join(spec.ToPredict(), ","); h.Target != "" && h.Target != targets {
 		return SettingError{fmt.Errorf(text, "target", e.run, targets)}
 	}
+	if h.NAValues != "" {
+		const keeps = "--na-values: the model of %s keeps its markers (omit the flag, or omit --from)"
+		return SettingError{fmt.Errorf(keeps, e.run)}
+	}
 	ids := slices.Clone(spec.IDs)
 	for _, list := range spec.IDLists {
 		ids = append(ids, list.Column)

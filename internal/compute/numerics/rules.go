@@ -140,6 +140,9 @@ const (
 	UnfinishedFiles Rule = 13 // A text table that ends in many zero bytes is read as far as it goes.
 	MergedSpellings Rule = 13 // Codes that differ only in case, such as `AA` and `aa`, are one, also for `where`.
 
+	TargetsByPosition Rule = 13 // Unless all targets have the names of a trained model's, all are matched by position.
+	DoubtfulParts     Rule = 13 // A folder is read even if it shows that parts are absent, repeated or outdated.
+
 	RoundedArrays       Rule = 13 // The values of `npz` are rounded to float32 before they are normalized.
 	IgnoredTransparency Rule = 13 // Transparent pixels have their stored color, even if an image is then blank.
 	SplitsAsClasses     Rule = 13 // Folders that are named after splits may be classes, or be trained on within a class.

@@ -108,6 +108,7 @@ type Known struct {
 	Task   string // Classification or Regression; any other value leaves that to the targets
 
 	DateOrder string // "day" or "month", whichever comes first in dates such as 1/2/2024; detected if empty
+	NAValues  string // as in dataset.Hints
 
 	Rows        int  // of the whole table, if the records are only a sample of it
 	RandomSplit bool // the rows can be split neither by time nor by group
@@ -177,7 +178,7 @@ func (l *evidence) guess(ctx context.Context, path string, known Known) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if err := l.guessMarkers(ctx, targets); err != nil {
+	if err := l.guessMarkers(ctx, targets, known.NAValues); err != nil {
 		return err
 	}
 	for i, name := range l.Header {

@@ -1,7 +1,7 @@
 package match
 
 import (
-	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -11,13 +11,24 @@ import (
 	"github.com/dlnode/dlnode/internal/data/column"
 )
 
-var innerCapital = regexp.MustCompile(`\p{Ll}\p{Lu}`)
-
-// IsCode reports whether the case of a name's letters is likely to have a meaning, as in Aa or AaBb.
+// IsCode reports whether the case of a name's letters is likely to have a meaning. It does in a genotype, and in two
+// letters of mixed case, such as Co beside CO. NY and ny, or YouTube and youtube, are only spellings.
 func IsCode(name string) bool {
 	_, isTruth := column.ParseTruth([]byte(name))
 	isWord := isTruth || strings.EqualFold(name, "ok")
-	return utf8.RuneCountInString(name) == 2 && !isWord || innerCapital.MatchString(name)
+	isMixed := name != strings.ToLower(name) && name != strings.ToUpper(name)
+	return utf8.RuneCountInString(name) == 2 && isMixed && !isWord || IsGenotype(name)
+}
+
+// IsGenotype reports whether the letters of a name are pairs of alleles, as in aa or AaBb.
+func IsGenotype(name string) bool {
+	letters := []rune(strings.ToLower(Letters(name)))
+	for pair := range slices.Chunk(letters, 2) {
+		if len(pair) < 2 || pair[0] != pair[1] {
+			return false
+		}
+	}
+	return len(letters) > 0
 }
 
 // Letters returns the letters of a name, in their case.

@@ -34,6 +34,7 @@ func (t *Table) bind(ctx context.Context) error {
 // is then not opened. It is called concurrently. An unreadable part is an error only once its footer is needed.
 func (t *Table) openCatalog(ctx context.Context, isKnown func(*Part) bool) (*source.Catalog, error) {
 	at := t.options.location()
+	at.IsLog = t.options.Cut != nil
 	at.IsKnown = func(e source.Entry) bool { return isKnown(&Part{Name: e.Name, Size: e.Size}) }
 	c, err := source.OpenCatalog(ctx, at)
 	if err != nil {

@@ -165,6 +165,7 @@ func TestKeysKeepTheirRepeatedSlashes(t *testing.T) {
 	part := b.files[athenaName(1)]
 	b.files = map[string]string{"/a.parquet": part, "x//b": part, "x//c": part, "x//manifest": "s3://logs/x//b"}
 	o := b.options()
+	o.Format.Numerics = numerics.DoubtfulParts.Last() // the unlisted part is read
 	table, err := Open(t.Context(), o)
 	must(t, err)
 	if table.Len(split.Train) != 3*groupRows || !strings.Contains(fmt.Sprint(table.Notes), "manifest): x//c") {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -49,6 +50,8 @@ type Listing struct {
 	relist     func() ([]Entry, error) // returns the selected files as they are now; may be nil
 	conversion *Conversion             // may be nil
 	local      bool                    // the files are on this machine, so a failure to open one is not transient
+	isLog      bool                    // as in Location
+	doubts     []string                // why the folder is rejected
 }
 
 // seeksLogs reports whether a log also counts for a single file, and beyond directories that are not named key=value.
@@ -133,9 +136,33 @@ func Account(ctx context.Context, l Listing) (*Inventory, error) {
 	}
 	inv.arrange(parts, l.conversion)
 	inv.noteUnread()
-	l.warnOfNumbers(inv.Parts, &inv.Notes)
-	warnOfUnseenLogs(parts, &inv.Notes)
+	l.doubtNumbers(inv.Parts, &inv.Notes)
+	l.doubtUnseenLogs(parts, &inv.Notes)
+	if l.doubts != nil {
+		const text = "%s; to read these files as they are, name them with a pattern: add /**/*%s to the path, in quotes"
+		err := fmt.Errorf(text, strings.Join(l.doubts, "; "), path.Ext(inv.Parts[0].Name))
+		return nil, &FormatError{Whole: true, err: err}
+	}
 	return inv, nil
+}
+
+// doubt records that the parts seem not to be the table that their writer meant. That is an error for a folder, which
+// stands for the whole table. A pattern stands for the files that it matches, and only gets a warning.
+func (l *Listing) doubt(notes *diag.Log, format string, args ...any) {
+	if l.Pattern != "" || numerics.DoubtfulParts.In(l.Numerics) {
+		notes.Warn(format, args...)
+		return
+	}
+	l.doubts = append(l.doubts, fmt.Sprintf(format, args...))
+}
+
+// doubtAbsent is doubt for absent parts. A log may lack some: a later night learns late parts, and old ones expire.
+func (l *Listing) doubtAbsent(notes *diag.Log, format string, args ...any) {
+	if l.isLog {
+		notes.Warn(format, args...)
+		return
+	}
+	l.doubt(notes, format, args...)
 }
 
 // A candidate is a selected file, with what is known about it so far.

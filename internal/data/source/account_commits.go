@@ -48,7 +48,7 @@ func (l *Listing) followCommits(ctx context.Context, files []*candidate, notes *
 	if err := l.followTransactions(ctx, parts); err != nil {
 		return err
 	}
-	return l.warnOfManifests(ctx, files, parts, notes)
+	return l.doubtManifests(ctx, files, parts, notes)
 }
 
 // namesByDir returns the base names of some entries, by their directories, which are empty or end with a slash.
@@ -126,12 +126,12 @@ func (l *Listing) followStream(
 	for _, f := range uncommitted {
 		f.verdict = verdict{reason: notInStream}
 	}
-	l.warnOfLost(table, origin, others, notes)
+	l.doubtLost(table, origin, others, notes)
 	return nil
 }
 
-// warnOfLost warns of those committed paths that are selected, but not listed. Spark wrote the table at origin.
-func (l *Listing) warnOfLost(table, origin string, paths []string, notes *diag.Log) {
+// doubtLost raises a doubt if committed paths are selected, but not listed. Spark wrote the table at origin.
+func (l *Listing) doubtLost(table, origin string, paths []string, notes *diag.Log) {
 	lost := map[string]bool{}
 	for _, absolute := range paths {
 		if name := table + strings.TrimPrefix(absolute, origin); l.Selects(name) {
@@ -143,7 +143,7 @@ func (l *Listing) warnOfLost(table, origin string, paths []string, notes *diag.L
 	}
 	if len(lost) > 0 {
 		const text = "files that Spark has committed are absent (copy them, unless they were deleted on purpose): %s"
-		notes.Warn(text, listFiles(slices.Sorted(maps.Keys(lost))))
+		l.doubtAbsent(notes, text, listFiles(slices.Sorted(maps.Keys(lost))))
 	}
 }
 
@@ -190,9 +190,9 @@ func (l *Listing) markManifests(files []*candidate) {
 	}
 }
 
-// warnOfManifests warns if the manifests of an export list only some of the parts with its prefix. The others are still
-// read, since an export may have been added to earlier ones on purpose.
-func (l *Listing) warnOfManifests(ctx context.Context, files []*candidate, all partsByName, notes *diag.Log) error {
+// doubtManifests raises a doubt if the manifests of an export list only some of the parts with its prefix. The others
+// are not excluded, since an export may have been added to earlier ones on purpose.
+func (l *Listing) doubtManifests(ctx context.Context, files []*candidate, all partsByName, notes *diag.Log) error {
 	manifests := map[string][]string{} // by prefix
 	for _, f := range files {
 		if f.manifest {
@@ -215,7 +215,7 @@ func (l *Listing) warnOfManifests(ctx context.Context, files []*candidate, all p
 	if names := slices.Concat(unlisted...); len(names) > 0 {
 		const text = "some parts are not in the manifest of their export, so rows may be repeated " +
 			"(remove these parts, or else the manifest): %s"
-		notes.Warn(text, listFiles(names))
+		l.doubt(notes, text, listFiles(names))
 	}
 	return err
 }

@@ -139,8 +139,8 @@ func isNamedLikeLogged(name string) bool {
 	return false
 }
 
-// warnOfUnseenLogs warns of the parts that are named like such files. They are still read, since a name is no proof.
-func warnOfUnseenLogs(parts []*candidate, notes *diag.Log) {
+// doubtUnseenLogs raises a doubt if parts are named like such files. A name is no proof.
+func (l *Listing) doubtUnseenLogs(parts []*candidate, notes *diag.Log) {
 	for _, log := range unseenLogs {
 		var names []string
 		for _, f := range parts {
@@ -151,7 +151,7 @@ func warnOfUnseenLogs(parts []*candidate, notes *diag.Log) {
 		if names != nil {
 			const text = "some parts are named like those of a %s table, whose log dlnode does not read, so they may " +
 				"hold deleted and outdated rows (export the table's current rows to Parquet): %s"
-			notes.Warn(text, log.format, listFiles(names))
+			l.doubt(notes, text, log.format, listFiles(names))
 		}
 	}
 }

@@ -20,8 +20,8 @@ type series struct {
 	first  []string // the submatches of numberedName in the first name
 }
 
-// warnOfNumbers warns if parts that are numbered N-of-M are absent, or come from several exports.
-func (l *Listing) warnOfNumbers(parts []Part, notes *diag.Log) {
+// doubtNumbers raises a doubt if parts that are numbered N-of-M are absent, or come from several exports.
+func (l *Listing) doubtNumbers(parts []Part, notes *diag.Log) {
 	var all []*series
 	byPrefix := map[string]*series{}
 	for _, p := range parts {
@@ -39,10 +39,10 @@ func (l *Listing) warnOfNumbers(parts []Part, notes *diag.Log) {
 	}
 	for _, s := range all {
 		if len(s.have) < len(s.names) || slices.Min(s.totals) != slices.Max(s.totals) {
-			notes.Warn("the numbers of some parts show that they come from several exports, so rows may be repeated "+
-				"(remove the outdated parts): %s", listFiles(s.names))
+			l.doubt(notes, "the numbers of some parts show that they come from several exports, so rows may be "+
+				"repeated (remove the outdated parts): %s", listFiles(s.names))
 		} else if absent := l.absent(s); absent != nil {
-			notes.Warn("%d of %d parts are absent (complete the download or the export): %s",
+			l.doubtAbsent(notes, "%d of %d parts are absent (complete the download or the export): %s",
 				len(absent), s.totals[0], listFiles(absent)+s.otherNumbering())
 		}
 	}

@@ -112,14 +112,14 @@ func TestEveryFileOfAFolderIsAccountedFor(t *testing.T) {
 			parts: "a.jsonl", warning: "JSON Lines (name them with a pattern): a.jsonl.1"},
 		"pattern": {files: tree{"a.dat": delimited, "b.csv": delimited}, pattern: "*.dat", parts: "a.dat"},
 
-		"absent part": {files: tree{"t-00000-of-00003.csv": delimited, "t-00002-of-00003.csv": ""},
+		"absent part": {files: tree{"t-00000-of-00003.csv": delimited, "t-00002-of-00003.csv": ""}, pattern: "t-*",
 			parts: "t-00000-of-00003.csv; t-00002-of-00003.csv", warning: "1 of 3 parts are absent " +
 				"(complete the download or the export): t-00001-of-00003.csv"},
-		"first or last part": {files: tree{"1-of-2.csv": delimited},
+		"first or last part": {files: tree{"1-of-2.csv": delimited}, pattern: "*.csv",
 			parts: "1-of-2.csv", warning: "0-of-2.csv (if the numbers begin with 1, read 2-of-2.csv"},
 		"parts from 1": {files: tree{"1-of-2.csv": delimited, "2-of-2.csv": delimited}, parts: "1-of-2.csv; 2-of-2.csv"},
 		"chosen part":  {files: tree{"0-of-2.csv": delimited}, pattern: "0-*", parts: "0-of-2.csv"},
-		"outdated part": {files: tree{"0-of-1.csv": delimited, "1-of-2.csv": delimited},
+		"outdated part": {files: tree{"0-of-1.csv": delimited, "1-of-2.csv": delimited}, pattern: "*.csv",
 			parts: "0-of-1.csv; 1-of-2.csv", warning: "several exports"},
 
 		"partitions": {files: tree{"_y=1/c=a%2Fb/0.csv": delimited, "_y=2/c=__HIVE_DEFAULT_PARTITION__/0.csv": delimited},
@@ -164,6 +164,37 @@ func TestEveryFileOfAFolderIsAccountedFor(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestADoubtfulFolderNeedsAPattern(t *testing.T) {
+	const paimon = "data-0f8fad5b-d9cb-469f-a165-70867728950e-0.parquet"
+	for want, c := range map[string]struct {
+		files     tree
+		suitsLogs bool
+	}{
+		"1 of 2 parts are absent": {tree{}.with("0-of-2.csv"), true},
+		"committed are absent":    {tree{"_spark_metadata/0": streamBatch("a.csv", "b.csv")}.with("a.csv"), true},
+		"several exports":         {tree{}.with("0-of-1.csv", "1-of-2.csv"), false},
+		"not in the manifest":     {tree{"manifest": `{"entries": [{"url":"s3://b/a.csv"}]}`}.with("a.csv", "b.csv"), false},
+		"a Paimon table":          {tree{"bucket-0/" + paimon: parquetHead}, false},
+	} {
+		_, err := Account(t.Context(), c.files.listing(""))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want %q", err, want)
+		}
+		_, advised, _ := strings.Cut(strings.TrimSuffix(err.Error(), " to the path, in quotes"), "add /")
+		older, log := c.files.listing(""), c.files.listing("")
+		older.Numerics, log.isLog = 13, true
+		if parts, said := outcome(t, c.files.listing(advised)); parts == "" {
+			t.Errorf("the pattern %q gives no parts: %s", advised, said)
+		}
+		if parts, said := outcome(t, older); parts == "" || !strings.Contains(said, want) {
+			t.Errorf("numerics 13 gives the parts %q (%s), want a warning", parts, said)
+		}
+		if parts, said := outcome(t, log); (parts != "") != c.suitsLogs {
+			t.Errorf("a log has the parts %q (%s)", parts, said)
+		}
 	}
 }
 

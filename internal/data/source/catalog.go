@@ -36,6 +36,8 @@ type Location struct {
 	// It reports whether a file is known to be a Parquet part. Such a file is not opened, since it
 	// may have been archived. IsKnown is called concurrently.
 	IsKnown func(Entry) bool
+	// IsLog says that the table is learned in periods, so that parts may arrive late, and expire.
+	IsLog bool
 }
 
 // A File is a part of a [Catalog]. Its Name is relative to the catalog's Store.
@@ -140,7 +142,7 @@ func (at Location) listTree(ctx context.Context, tree fs.FS, root, pattern strin
 
 // account returns the parts among the files of a listing.
 func (at Location) account(ctx context.Context, l Listing) (*Catalog, error) {
-	l.Numerics, l.conversion, l.isKnown = at.Numerics, at.Conversion, at.IsKnown
+	l.Numerics, l.conversion, l.isKnown, l.isLog = at.Numerics, at.Conversion, at.IsKnown, at.IsLog
 	inv, err := Account(ctx, l)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
+	"github.com/dlnode/dlnode/internal/format/advice"
 )
 
 // Encoder converts rows to input vectors. It is safe for concurrent use.
@@ -204,8 +205,9 @@ func (c *Column) reject(v float64, field []byte) error {
 	}
 	if c.Seen != nil && c.marksFeature(v) {
 		const text = "%q seems to mark a missing value, since the training rows have %.6g to %.6g " +
-			"(leave the field empty)"
-		return fmt.Errorf(text, column.Short(b), c.Seen.Low, c.Seen.High)
+			"(leave the field empty; a model that is trained with %s reads it as a number)"
+		keep := advice.Set("na_values", map[string][]string{c.Name: {""}})
+		return fmt.Errorf(text, column.Short(b), c.Seen.Low, c.Seen.High, keep)
 	}
 	thousands := column.CommaOrGroup // 1.234 is how programs write decimals, and is no reason to reject a row
 	if c.Read.Comma {

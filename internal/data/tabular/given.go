@@ -30,8 +30,8 @@ type GivenTarget struct {
 	Classes *match.Classes // nil unless the column holds one class per row
 }
 
-// adoptTargets matches the given targets with the target columns of the options: by name if the names are the same, and otherwise by
-// position. The targets keep the given order, which is that of the model's outputs.
+// adoptTargets matches the given targets with the target columns of the options: by name as far as the names are the same, and
+// otherwise by position. The targets keep the given order, which is that of the model's outputs.
 func (r *Fitted) adoptTargets() error {
 	if r.Given.Targets == nil {
 		return nil
@@ -52,12 +52,31 @@ func (r *Fitted) adoptTargets() error {
 	case len(names) > 1 && len(reordered) == len(names):
 		names, r.Targets = reordered, reordered
 	case len(names) > 1:
+		if reordered != nil && !numerics.TargetsByPosition.In(r.Numerics) {
+			names = alignTargets(names, given)
+			r.Targets = names
+		}
 		r.log.Warn("the targets %s replace the model's targets %s, matched by position", diag.List(names), diag.List(given))
 	}
 	for k := range names {
 		r.Given.Targets[k].Name = names[k]
 	}
 	return nil
+}
+
+// alignTargets returns names with those that given has at their positions there. The others keep their order.
+func alignTargets(names, given []string) []string {
+	aligned, rest := make([]string, len(given)), slices.Clone(names)
+	for k := range given {
+		if i := slices.IndexFunc(rest, func(name string) bool { return match.SameColumn(name, given[k]) }); i >= 0 {
+			aligned[k] = rest[i]
+			rest = slices.Delete(rest, i, i+1)
+		}
+	}
+	for _, name := range rest {
+		aligned[slices.Index(aligned, "")] = name
+	}
+	return aligned
 }
 
 // adoptFeatures checks that the table has the given features, and stops the others from being fitted.

@@ -24,8 +24,9 @@ var codes = func() map[float64]bool {
 	words := strings.Fields("-1 -9 -999.25 -32768 32767 65535 -2147483648 2147483647 4294967295 1e20 -1e20 1e30 -1e30")
 	for digits := 2; digits <= 10; digits++ {
 		nines := strings.Repeat("9", digits)
-		eights := strings.Repeat("8", digits)
-		for _, word := range []string{nines, nines + ".9", nines + ".99", nines[1:] + "8", nines[1:] + "7", eights} {
+		eights, sevens := strings.Repeat("8", digits), strings.Repeat("7", digits)
+		nearNines := []string{nines + ".9", nines + ".99", nines[1:] + "8", nines[1:] + "7"}
+		for _, word := range append(nearNines, nines, eights, sevens) {
 			words = append(words, word, "-"+word)
 		}
 	}
@@ -37,57 +38,63 @@ var codes = func() map[float64]bool {
 	return set
 }()
 
+// isCode reports whether a number is one of the codes, or one of two fill values, which are written with any number of
+// digits: that of netCDF, and the greatest float32.
+func isCode(v float64) bool {
+	size := math.Abs(v)
+	return codes[v] || 9.969e36 <= size && size <= 9.97e36 || 3.4e38 <= size && size <= 3.403e38
+}
+
 // farWidths is the distance from the other values, as a multiple of their range, beyond which any code is a marker.
 const farWidths = 3
 
 // isClearCode reports whether a number is a code that is rarely a real value. A single field can then be judged.
-func isClearCode(v float64) bool { return (v <= -99 || v >= 999) && codes[v] }
+func isClearCode(v float64) bool { return (v <= -99 || v >= 999) && isCode(v) }
 
 // MayHaveMarkers reports whether the least or the greatest number of a column is a code.
 func MayHaveMarkers(s *column.Survey, comma bool) bool {
 	stats := s.Stats(comma)
 	hasPlainNumbers := s.Unit("").N > 0 // a marker has no unit
-	return hasPlainNumbers && (codes[stats.Low] || codes[stats.High])
+	return hasPlainNumbers && (isCode(stats.Low) || isCode(stats.High))
 }
 
 // Markers holds the undeclared markers of a numeric column.
 type Markers struct {
 	Values column.Marks // in ascending order
 	Others column.Stats // of the numbers that are not codes
+
+	// Doubtful is a value of a target that may as well be real as a marker, or "". Only the user can tell.
+	Doubtful string
 }
 
 // String lists the markers for a message.
 func (m *Markers) String() string { return strings.Join(m.Values, " and ") }
 
-// FindMarkers returns the markers of a numeric column in the training and test rows.
+// FindMarkers returns the markers of a numeric feature in the training and test rows.
 func (g Table) FindMarkers(ctx context.Context, at int, read column.Reading) (*Markers, error) {
-	found, plan := &Markers{}, featurePlan{at: at, read: read}
-	counts := map[float64]int{}    // of each code
-	distinct := map[float64]bool{} // the first of the other numbers
+	s, err := g.surveyMarkers(ctx, at, read)
+	return s.ofFeature(), err
+}
+
+// FindTargetMarkers is FindMarkers for a regression target.
+func (g Table) FindTargetMarkers(ctx context.Context, at int, read column.Reading) (*Markers, error) {
+	s, err := g.surveyMarkers(ctx, at, read)
+	return s.OfTarget(), err
+}
+
+func (g Table) surveyMarkers(ctx context.Context, at int, read column.Reading) (*MarkerSurvey, error) {
+	s, plan := &MarkerSurvey{}, featurePlan{at: at, read: read}
 	var numbers []float64
 	rows := source.InFileOrder(slices.Concat(g.Train, g.Test))
-	err := g.EachBatch(ctx, rows, []int{at}, func(b *source.Batch) error {
+	return s, g.EachBatch(ctx, rows, []int{at}, func(b *source.Batch) error {
 		numbers = plan.numbers(numbers, &b.Columns[0])
 		for k, o := range b.Columns[0].Occurrences(nil) {
-			switch v := numbers[k]; {
-			case o.Count == 0, math.IsNaN(v):
-			case codes[v]:
-				counts[v] += int(o.Count)
-			default:
-				found.Others.AddCopies(v, int(o.Count))
-				if len(distinct) <= MaxIntegerClasses {
-					distinct[v] = true
-				}
+			if o.Count > 0 && !math.IsNaN(numbers[k]) {
+				s.Add(numbers[k], int(o.Count))
 			}
 		}
 		return nil
 	})
-	for _, code := range slices.Sorted(maps.Keys(counts)) {
-		if isMarker(code, counts[code], &found.Others, len(distinct) > MaxIntegerClasses) {
-			found.Values = append(found.Values, formatCode(code))
-		}
-	}
-	return found, err
 }
 
 func formatCode(v float64) string {
@@ -110,25 +117,6 @@ func gapOf(code, low, high float64) float64 {
 	return gap
 }
 
-// isMarker decides whether a code that occurs n times is a marker. isVaried says that the other numbers are not just
-// a few levels, such as the prices 19, 29 and 49, beside which 99 is plausible.
-func isMarker(code float64, n int, others *column.Stats, isVaried bool) bool {
-	const fewestOthers, fewestRepeats = 10, 3
-	width := others.High - others.Low
-	gap := gapOf(code, others.Low, others.High)
-	switch {
-	case others.N < fewestOthers || width == 0 || gap == 0:
-		return false
-	case gap > farWidths*width:
-		return true
-	case n < fewestRepeats:
-		return false
-	case code < 0:
-		return others.Low >= 0 || isClearCode(code) && gap > width/widthPerGap
-	}
-	return isVaried && gap > width
-}
-
 // keepsCodes reports whether the na_values of a column list the empty string, which declares its codes real values.
 func keepsCodes(declared column.Marks) bool { return slices.Contains(declared, "") }
 
@@ -139,11 +127,35 @@ func (r *Fitted) findsMarkers(name string) bool {
 
 // keepRemedy says how to read a marker of a column as a value.
 func (r *Fitted) keepRemedy(name, marker string) string {
-	setting := advice.Set("na_values", map[string][]string{name: {""}})
+	setting := r.markerSetting(name, "")
 	if r.OnlyText {
 		return fmt.Sprintf("if %s is a real value, use the kind csv with %s", marker, setting)
 	}
 	return fmt.Sprintf("if %s is a real value, set %s", marker, setting)
+}
+
+// markerSetting returns the na_values of a column with one more value.
+func (r *Fitted) markerSetting(name, value string) string {
+	return advice.Set("na_values", map[string][]string{name: append(r.marksOf(name), value)}).String()
+}
+
+// A MarkerError reports a value of a target that the user must declare as missing or as real.
+type MarkerError struct {
+	Column, Value string
+	IsArray       bool // the target is an array, whose samples cannot be skipped
+
+	Finding, Remedy string
+}
+
+func (e *MarkerError) Error() string { return fmt.Sprintf("%s (%s)", e.Finding, e.Remedy) }
+
+func (r *Fitted) doubtfulTarget(name, value string) error {
+	const finding = "column %s: %s is unlike the other targets, and may mark missing ones"
+	const remedy = "if it does, set %s and on_broken: skip; %s"
+	return &MarkerError{
+		Column: name, Value: value, Finding: fmt.Sprintf(finding, name, value),
+		Remedy: fmt.Sprintf(remedy, r.markerSetting(name, value), r.keepRemedy(name, value)),
+	}
 }
 
 // A markedTarget is the error for a target that is a marker.
@@ -152,54 +164,32 @@ type markedTarget struct{ column, value string }
 func (e *markedTarget) Error() string { return fmt.Sprintf("%q marks a missing target", e.value) }
 func (e *markedTarget) Unwrap() error { return errNoTarget }
 
-// findTargetMarkers makes the rows invalid whose target, which is being fitted, is an undeclared marker.
-func (r *Fitted) findTargetMarkers(ctx context.Context, l *labelColumn) error {
+// findTargetMarkers makes the rows invalid whose target, which is being fitted, is an undeclared marker. It fails if a
+// value is doubtful.
+func (r *Fitted) findTargetMarkers(ctx context.Context, l *labelColumn) (err error) {
 	if !r.findsMarkers(l.name) {
 		return nil
 	}
+	found := &Markers{}
 	if l.number == nil {
-		l.markers = r.missingLabels(l)
-		for _, name := range l.markers {
+		found = markersOfClasses(slices.Sorted(maps.Keys(l.seen.Names())), r.Type(l.at).HasNulls)
+		for _, name := range found.Values {
 			delete(l.seen.Names(), name)
 		}
 	} else if !l.number.Read.Truth && r.surveys[l.at].Unit("").N > 0 {
-		found, err := r.FindMarkers(ctx, l.at, *l.number.Read)
-		if err != nil {
+		if found, err = r.FindTargetMarkers(ctx, l.at, *l.number.Read); err != nil {
 			return err
 		}
-		l.markers = found.Values
 		l.number.Read.NA = append(l.number.Read.NA, found.Values...)
 	}
+	if found.Doubtful != "" && !r.OnlyText { // the kind text_csv has no na_values
+		return r.doubtfulTarget(l.name, found.Doubtful)
+	}
+	l.markers = found.Values
 	for _, marker := range l.markers {
 		r.log.Warn("column %s: %q is read as a missing target (%s)", l.name, marker, r.keepRemedy(l.name, marker))
 	}
 	return nil
-}
-
-// nullWords holds, in lower case, what programs write for a missing value. Other markers, such as - and None, are
-// plausible classes.
-var nullWords = strings.Fields(`na n/a nan null <na> #n/a \n ?`)
-
-// missingLabels returns the values of a class target that mark missing labels, provided that two classes remain.
-func (r *Fitted) missingLabels(l *labelColumn) column.Marks {
-	names := slices.Sorted(maps.Keys(l.seen.Names()))
-	isRegion := func(name string) bool { // such as EU, beside which NA is North America or Namibia
-		return len(name) == 2 && name != "NA" && strings.Trim(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
-	}
-	hasRegions := slices.ContainsFunc(names, isRegion)
-	var markers column.Marks
-	for _, name := range names {
-		n, isNumber := column.Parse([]byte(name))
-		isCode := isNumber && n.Value(false) < 0 && isClearCode(n.Value(false))
-		isNull := slices.Contains(nullWords, strings.ToLower(name)) && !r.Type(l.at).HasNulls
-		if isCode || isNull && !(name == "NA" && hasRegions) {
-			markers = append(markers, name)
-		}
-	}
-	if len(names)-len(markers) < 2 {
-		return nil
-	}
-	return markers
 }
 
 // hasTargetMarkers reports whether findTargetMarkers has found any.
@@ -223,11 +213,11 @@ func (c *Column) marksTarget(v float64) bool {
 }
 
 // marksFeature reports whether a value is a marker, judged by the range of the training rows. A count that grows may
-// really reach a positive code.
+// really reach a positive code, and does so for 999.
 func (c *Column) marksFeature(v float64) bool {
-	const positiveWidths = 10
+	const leastPositive, positiveWidths = 9997, 100
 	widths := gapOf(v, c.Seen.Low, c.Seen.High) / (c.Seen.High - c.Seen.Low)
-	isFar := widths > positiveWidths || v < 0 && widths > farWidths
+	isFar := v >= leastPositive && widths > positiveWidths || v < 0 && widths > farWidths
 	return isFar && isClearCode(v) && !keepsCodes(c.Read.NA)
 }
 

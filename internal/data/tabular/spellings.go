@@ -2,8 +2,10 @@ package tabular
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/column"
@@ -47,33 +49,44 @@ func (c *Options) spelling(signs bool) spelling {
 // mergeCategories is like [column.MergeNames], but keeps frequent spellings apart if they differ in case. A model
 // soon learns that Male and male are alike, but it could never tell AA from aa once they are merged.
 func (s spelling) mergeCategories(seen map[string]*column.Tally) (same map[string]string, merged []column.Merged) {
-	return s.merge(seen, false, func(string) bool { return true })
+	return s.merge(seen, false, func(column.Merged, string) bool { return true })
 }
 
 // mergeClasses is like mergeCategories for a target. There, a needless split makes predictions count as wrong, so only
-// short codes and names such as AaBb stay apart.
+// genotypes stay apart, and short codes such as Co and CO, or hid and hId, if neither is much rarer than the other.
 func (s spelling) mergeClasses(seen map[string]*column.Tally) (same map[string]string, merged []column.Merged) {
-	return s.merge(seen, true, match.IsCode)
+	const share = 4
+	isCode := func(name string) bool { return match.IsCode(name) || shortCamelCase.MatchString(name) }
+	return s.merge(seen, true, func(group column.Merged, name string) bool {
+		return match.IsGenotype(name) || slices.ContainsFunc(group, isCode) && share*seen[name].N >= seen[group[0]].N
+	})
 }
 
-// merge groups the spellings of a column. In a group with a member that isCode, each frequent way to capitalize the
-// letters becomes a group of its own. The rare ways stay with the most frequent one.
-func (s spelling) merge(seen map[string]*column.Tally, truths bool, isCode func(string) bool) (
+var shortCamelCase = regexp.MustCompile(`^.?\p{Ll}\p{Lu}.?$`)
+
+// merge groups the spellings of a column. Each frequent way to capitalize the letters becomes a group of its own if it
+// staysApart. The other ways stay with the most frequent one.
+func (s spelling) merge(seen map[string]*column.Tally, truths bool, staysApart func(column.Merged, string) bool) (
 	same map[string]string, merged []column.Merged,
 ) {
 	const frequent = 5 // rows
-	same, groups := column.MergeNamesBy(folding(s.signs), seen, truths)
 	if !s.cases {
-		return same, groups
+		return column.MergeNamesBy(folding(s.signs), seen, truths)
 	}
+	uncounted, none := maps.Clone(seen), &column.Tally{} // so that each group has all of its spellings
+	for name := range uncounted {
+		uncounted[name] = none
+	}
+	same, groups := column.MergeNamesBy(folding(s.signs), uncounted, truths)
 	clear(same)
 	for _, group := range groups {
+		slices.SortStableFunc(group, func(a, b string) int { return seen[b].N - seen[a].N })
 		parts := []column.Merged{{group[0]}}
 		for _, name := range group[1:] { // from the most frequent on
 			letters := match.Letters(name)
 			k := slices.IndexFunc(parts, func(part column.Merged) bool { return match.Letters(part[0]) == letters })
 			differsInCase := k < 0 && strings.EqualFold(letters, match.Letters(group[0]))
-			if differsInCase && seen[name].N >= frequent && slices.ContainsFunc(group, isCode) {
+			if differsInCase && seen[name].N >= frequent && staysApart(group, name) {
 				parts = append(parts, column.Merged{name})
 				continue
 			}
@@ -84,6 +97,20 @@ func (s spelling) merge(seen map[string]*column.Tally, truths bool, isCode func(
 		merged = append(merged, slices.DeleteFunc(parts, func(part column.Merged) bool { return len(part) == 1 })...)
 	}
 	return same, merged
+}
+
+// keptApart returns the groups of names that differ only in case.
+func (s spelling) keptApart(names []string) (all [][]string) {
+	groups := map[string][]string{}
+	for _, name := range names {
+		groups[strings.ToLower(name)] = append(groups[strings.ToLower(name)], name)
+	}
+	for _, lower := range slices.Sorted(maps.Keys(groups)) {
+		if s.cases && len(groups[lower]) > 1 && utf8.RuneCountInString(lower) > 1 {
+			all = append(all, groups[lower])
+		}
+	}
+	return all
 }
 
 // usual returns the value of [Column.Usual] for some categories.

@@ -156,6 +156,9 @@ func (g Table) classes(log *diag.Log, at int, s *column.Survey, rules spelling, 
 	if len(names) < 2 {
 		return nil, nil, errors.Join(fmt.Errorf("column %s: expected at least 2 classes, found only [%s]", name, diag.List(names)), g.Failures.Err(0))
 	}
+	for _, group := range rules.keptApart(names) {
+		log.Note("column %s: %q are different classes (if they are one, spell them alike in the data)", name, group)
+	}
 	place = match.Index(names)
 	for variant, usual := range same {
 		place[variant] = place[usual]

@@ -40,6 +40,7 @@ var dependencies = []dependency{
 	{"indicator", "unless missing is mean or median", func(_ *task.Task, s section) bool { return !s.is("missing", "mean") && !s.is("missing", "median") }},
 	{"date_order", "without dates or split_by_time", func(_ *task.Task, s section) bool { return !s.sets("dates") && s.lacks("split_by_time") }},
 	{"normalize_target", "on classes", func(t *task.Task, _ section) bool { return t.Train.Info().Classes > 0 }},
+	{"keep_markers", "on classes", func(t *task.Task, _ section) bool { return t.Train.Info().Classes > 0 }},
 	{"cval", "without fill_mode: constant or cutout", func(_ *task.Task, s section) bool { return !s.is("fill_mode", "constant") && s.lacks("cutout") }},
 	{"blend_edges", "without fill_mode: constant", func(_ *task.Task, s section) bool {
 		return !s.is("fill_mode", "constant")

@@ -43,6 +43,7 @@ func WithLabels(j *job.Job, train, test dataset.Dataset) (a, b dataset.Dataset, 
 func DataEnv(j *job.Job, env dataset.Env) dataset.Env {
 	env.Numerics, env.Target = j.Numerics, targetOf(j.Loss)
 	env.Validation = cmp.Or(j.Validation, &job.Validation{}).Split
+	env.LiteralArrays = j.Definitions == job.KerasDefinitions
 	if len(j.Outputs) == 0 {
 		return env
 	}
