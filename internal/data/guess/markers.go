@@ -39,7 +39,8 @@ func (l *evidence) guessMarkers(ctx context.Context, targets []int, declared str
 	for i, name := range l.Header {
 		commas[i] = anyComma && l.surveys[i].Seen(column.Point).N == 0
 		if !slices.Contains(markers[i], "") {
-			found, err := l.markersOf(ctx, i, slices.Contains(targets, i), column.Reading{Comma: commas[i], NA: markers[i]})
+			read := column.Reading{Comma: commas[i], NA: markers[i]}
+			found, err := l.markersOf(ctx, i, slices.Contains(targets, i), read)
 			if err != nil {
 				return err
 			}

@@ -30,8 +30,8 @@ type GivenTarget struct {
 	Classes *match.Classes // nil unless the column holds one class per row
 }
 
-// adoptTargets matches the given targets with the target columns of the options: by name as far as the names are the same, and
-// otherwise by position. The targets keep the given order, which is that of the model's outputs.
+// adoptTargets matches the given targets with the target columns of the options: by name as far as the names are the
+// same, and otherwise by position. The targets keep the given order, which is that of the model's outputs.
 func (r *Fitted) adoptTargets() error {
 	if r.Given.Targets == nil {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // This file decides which values of a class target are markers.

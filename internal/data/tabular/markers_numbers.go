@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dlnode/dlnode/dataset/column"
+	"github.com/dlnode/dlnode/internal/data/column"
 )
 
 // This file decides which numbers of a column are markers. A feature that loses a real value keeps its row, and an

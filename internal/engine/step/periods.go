@@ -136,7 +136,8 @@ func (t *Task) checkSpans(s *State, period report.Period, valid float64, spans [
 		if err != nil {
 			return fmt.Errorf("scoring the rows of %s: %w", span.From, err)
 		}
-		own := report.Period{From: span.From, To: span.To, LastGroup: span.To, Samples: uint64(valid * float64(data.Len()))}
+		own := report.Period{From: span.From, To: span.To, LastGroup: span.To}
+		own.Samples = uint64(valid * float64(data.Len()))
 		for _, x := range v.Scalars {
 			own.Scores = append(own.Scores, report.Number(x))
 		}
