@@ -46,8 +46,8 @@ def without_tracing(request, monkeypatch):
     """
     if request.node.get_closest_marker("traced") or "dlnode.keras" not in sys.modules:
         return
-    monkeypatch.setattr("dlnode.keras._training.can_trace", lambda: False)
-    monkeypatch.setattr("dlnode.keras._training.why_no_tracing", list)
+    monkeypatch.setattr("dlnode.keras._choice.can_trace", lambda: False)
+    monkeypatch.setattr("dlnode.keras._choice.why_no_tracing", list)
 
 
 @pytest.fixture(autouse=True)

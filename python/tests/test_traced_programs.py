@@ -9,8 +9,8 @@ import keras
 import numpy as np
 import pytest
 from common import assert_same_training, fit, flat, floats, regression, stack, tokens
-from dlnode.keras import DifferenceWarning, TranslationError, _training
-from dlnode.keras._data import _sources
+from dlnode.keras import DifferenceWarning, TranslationError
+from dlnode.keras._data import _opening, _sources
 from dlnode.keras._traced import _check
 from keras import layers, ops
 
@@ -157,7 +157,7 @@ def test_a_cache_after_a_prefetch_is_full_before_an_iterator_is_dropped(monkeypa
         assert len(read) == 10
         return _sources.open_source(*arguments)
 
-    monkeypatch.setattr(_training, "open_source", open_source)
+    monkeypatch.setattr(_opening, "open_source", open_source)
     signature = tf.TensorSpec((4, 3)), tf.TensorSpec((4, 1))
     fit(model, tf.data.Dataset.from_generator(batches, output_signature=signature).prefetch(2).cache().shuffle(3))
     assert (len(read), flat([model.optimizer.iterations])) == (10, 10)

@@ -1,8 +1,13 @@
-"""Fits that an earlier release has left unfinished. As a script with that release, this file records them.
+"""Fits that an earlier release has left unfinished. As a script with that release, this file records them:
+
+    python test_upgrade.py translated|traced ARCHIVE
 
 testdata/fits-1.tar.gz has the first version of the translation, from the release 8097d6d.
+testdata/fits-2.tar.gz has traced fits of the release 2e9b390.
 """
 
+import dataclasses
+import itertools
 import json
 import sys
 import tarfile
@@ -16,6 +21,8 @@ from common import fit, hash_of, stack
 from keras import callbacks, layers
 
 ARCHIVE = Path(__file__).parent / "testdata/fits-1.tar.gz"
+TRACED_ARCHIVE = Path(__file__).parent / "testdata/fits-2.tar.gz"
+TRACED = "stored", "fed"
 SPLIT_ANEW = "heavy", "normalized"  # the fits whose batches are now divided in another way
 KEPT = "kept", *SPLIT_ANEW
 
@@ -44,11 +51,41 @@ def train(name, directory, on_epoch_end=lambda epoch, logs: None):
     return fit(model, x, x[:, 1, 1], batch_size=4, epochs=8, callbacks=hooks, dir=directory)
 
 
+def train_traced(name, directory, on_epoch_end=lambda epoch, logs: None, activation="sin", decay_steps=50, **more):
+    """The stored data has a validation and a short last batch. The fed batches have several sizes."""
+    keras.utils.set_random_seed(1)
+    optimizer = keras.optimizers.Lion(keras.optimizers.schedules.CosineDecay(0.01, decay_steps))
+    parts = layers.Dense(3, getattr(keras.ops, activation)), layers.Dropout(0.25), layers.Dense(1)
+    model = stack((2,), *parts, optimizer=optimizer if name == "stored" else keras.optimizers.Adamax(0.01))
+    x = np.arange(26, dtype="float32").reshape(13, 2) * 37 % 11 / 4 - 1
+    arguments = {"epochs": 4, "callbacks": [callbacks.LambdaCallback(on_epoch_end=on_epoch_end)], "dir": directory}
+    if name == "stored":
+        return fit(model, x, x[:, 1], batch_size=4, validation_split=0.2, **arguments | more)
+    batches = ((x[i % 8 :][: 3 + i % 2], x[i % 8 :][: 3 + i % 2, 1]) for i in itertools.count())
+    return fit(model, batches, steps_per_epoch=4, **arguments | more)
+
+
 @pytest.fixture
 def stored(tmp_path):
-    with tarfile.open(ARCHIVE) as archive:
-        archive.extractall(tmp_path, filter="data")
+    for path in ARCHIVE, TRACED_ARCHIVE:
+        with tarfile.open(path) as archive:
+            archive.extractall(tmp_path, filter="data")
     return tmp_path
+
+
+@pytest.fixture
+def another_converter(monkeypatch):
+    """Rewords the origins, and puts the operations without arguments first."""
+    from dlnode._graph import _file  # the recorded releases lack these modules
+    from dlnode.keras._traced import _origins
+
+    encode = _file._function
+
+    def reordered(function):
+        return encode(dataclasses.replace(function, ops=sorted(function.ops, key=lambda op: bool(op.args))))
+
+    monkeypatch.setattr(_file, "_function", reordered)
+    monkeypatch.setattr(_origins, "_describe", lambda part: f"a {type(part).__name__}")
 
 
 @pytest.mark.parametrize("name", KEPT)
@@ -66,16 +103,55 @@ def test_a_wrong_translation_starts_again_beside_its_run(stored, capsys):
     assert (stored / "wrong/fit-2").exists()
 
 
+def runs(directory):
+    return sorted(path.name for path in directory.glob("fit-*"))
+
+
+def interrupt(function, name, directory, **more):
+    with pytest.raises(ZeroDivisionError):
+        function(name, directory, lambda epoch, logs: 1 / (1 - epoch), **more)
+
+
+@pytest.mark.traced
+@pytest.mark.parametrize("name", TRACED)
+def test_a_traced_run_resumes_with_another_converter(stored, name, another_converter):
+    assert hash_of(train_traced(name, stored / name)) == json.loads((stored / f"{name}.json").read_text())
+    assert runs(stored / name) == ["fit-1"]
+
+
+@pytest.mark.traced
+def test_a_new_traced_run_resumes_with_another_converter(tmp_path, request):
+    interrupt(train_traced, "stored", tmp_path)
+    request.getfixturevalue("another_converter")
+    assert len(train_traced("stored", tmp_path).epoch) == 4
+    assert runs(tmp_path) == ["fit-1"]
+
+
+@pytest.mark.traced
+@pytest.mark.parametrize(
+    ("edit", "reason"),
+    [
+        ({"activation": "cos"}, "computes other steps"),  # only the first batch shows it
+        ({"decay_steps": 60}, "computes other steps"),  # only a constant shows it
+        ({"shuffle": False}, "another job or other data"),
+    ],
+)
+def test_an_edited_fit_does_not_resume_a_traced_run(stored, edit, reason, capsys):
+    interrupt(train_traced, "stored", stored / "stored", **edit)
+    assert reason in capsys.readouterr().err
+    assert runs(stored / "stored") == ["fit-1", "fit-2"]
+
+
 def record(directory):
-    for name in *KEPT, "wrong":
-        with pytest.raises(ZeroDivisionError):
-            train(name, directory / name, lambda epoch, logs: 1 / (1 - epoch))
-    for name in KEPT:
-        (directory / f"{name}.json").write_text(json.dumps(hash_of(train(name, None))))
-    needed = ".json", ".npy", ".safetensors", ".yaml"
-    with tarfile.open(sys.argv[1], "w:gz") as archive:
+    function, kept, wrong = (train_traced, TRACED, []) if sys.argv[1] == "traced" else (train, KEPT, ["wrong"])
+    for name in *kept, *wrong:
+        interrupt(function, name, directory / name)
+    for name in kept:
+        (directory / f"{name}.json").write_text(json.dumps(hash_of(function(name, None))))
+    needed = ".block", ".json", ".npy", ".safetensors", ".yaml"
+    with tarfile.open(sys.argv[2], "w:gz") as archive:
         for path in sorted(directory.rglob("*")):
-            if path.suffix in needed and path.name != "about.json":
+            if path.suffix in needed and path.name != "about.json" or path.name == "first-batch":
                 archive.add(path, path.relative_to(directory))
 
 

@@ -30,8 +30,6 @@ def form_of(batch: Batch) -> Form:
 class Samples:
     """The inputs of the job, given a batch of each source as a step takes it."""
 
-    TARGET = "unused"  # a dataset needs a target
-
     def __init__(self, examples: list[Batch], has_several_shapes: bool) -> None:
         self.shapes = max(map(_shapes, examples), key=len)  # only one source may have weights
         self.is_padded = has_several_shapes or not all(map(self._has_the_shapes, examples))
@@ -39,6 +37,7 @@ class Samples:
             largest = max(sum(map(math.prod, _shapes(batch))) for batch in examples)
             self.shapes = [(max(_GROWTH * largest, _LEAST_ROOM),)]
         self.names = [f"x{number}" for number in range(1, len(self.shapes) + 1)]
+        self.targets = ["unused"]  # columns of zeros, since a dataset needs a target
         self.size = sum(map(math.prod, self.shapes))
 
     def _has_the_shapes(self, batch: Batch) -> bool:
@@ -52,7 +51,7 @@ class Samples:
         elif not self._has_the_shapes(batch):
             raise SeveralShapes(f"its samples have the shapes {_shapes(batch)}, but the first ones had {self.shapes}")
         columns += [np.zeros((len(batch[0]), math.prod(shape)), "uint8") for shape in self.shapes[len(columns) :]]
-        return dict(zip(self.names, columns)) | {self.TARGET: np.zeros(len(batch[0]), "uint8")}
+        return dict(zip(self.names, columns)) | dict.fromkeys(self.targets, np.zeros(len(batch[0]), "uint8"))
 
     def _padded(self, columns: list[Any]) -> Any:
         require(len(set(map(len, columns))) == 1, "its arrays have different numbers of samples")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import gzip
 import itertools
 import json
 from collections.abc import Iterable
@@ -62,3 +63,13 @@ def _shape(tensor: Value | Entry) -> str:
 def _without_zeros(fields: dict[str, Any]) -> Json:
     """Omit the fields that Go omits."""
     return {name: value for name, value in fields.items() if value or isinstance(value, dict)}
+
+
+def as_text(file: bytes) -> bytes:
+    """Return a program in the form that a job or a batch has."""
+    return base64.b64encode(gzip.compress(file, compresslevel=4, mtime=0))
+
+
+def from_text(text: str) -> Json:
+    """Return the JSON form of the program in a job."""
+    return dict(json.loads(gzip.decompress(base64.b64decode(text))))

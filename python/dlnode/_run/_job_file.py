@@ -32,18 +32,13 @@ def write_job(path: Path, job: Json, origins: dict[str, str]) -> None:
 def set_field(path: Path, name: str, value: Any) -> None:
     """Set a field in a file that `write_job` has written."""
     lines = path.read_text(encoding="utf-8").splitlines(keepends=True)
-    if not has_field(path, name):
+    if name not in read(path):
         lines.insert(1, f"{name}:")
     lines = [f"{name}: {encode(value)}\n" if line.startswith(f"{name}:") else line for line in lines]
     replace_file(path, "".join(lines))
 
 
-def has_field(path: Path, name: str) -> bool:
-    """Report whether a file that `write_job` has written has a field."""
-    return any(line.startswith(f"{name}:") for line in path.read_text(encoding="utf-8").splitlines())
-
-
-def field(path: Path, name: str) -> Any:
-    """Return a field of a file that `write_job` has written."""
-    lines = path.read_text(encoding="utf-8").splitlines()
-    return json.loads(next(line for line in lines if line.startswith(f"{name}:")).partition(":")[2])
+def read(path: Path) -> Json:
+    """Return the fields of a file that `write_job` has written, without its layers."""
+    pairs = (line.partition(": ") for line in path.read_text(encoding="utf-8").splitlines())
+    return {name: json.loads(value) for name, _, value in pairs if name.isidentifier()}

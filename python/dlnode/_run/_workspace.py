@@ -310,7 +310,8 @@ def _is_equal(old: Path, new: Path) -> bool:
 
 
 def _files(directory: Path) -> list[Path]:
-    return sorted(path.relative_to(directory) for path in directory.rglob("*.npy"))
+    """Return the arrays of a data directory, without the zeros that some releases stored as a traced job's target."""
+    return sorted(path.relative_to(directory) for path in directory.rglob("*.npy") if path.name != "unused.npy")
 
 
 def _cache() -> Path:

@@ -81,6 +81,11 @@ class Request:
     def data(self) -> list[Data]:
         return [self.training, self.validation] if self.validation else [self.training]
 
+    @property
+    def fed_kinds(self) -> list[str]:
+        """The names of the classes of the fed data, which is all that identifies it."""
+        return [type(data.given.x).__name__ for data in self.data if data.is_fed]
+
 
 def require_positive(**numbers: int | None) -> None:
     for name, number in numbers.items():
@@ -101,3 +106,12 @@ def refuse_steps(request: Request, refusals: Refusals) -> None:
     with refusals.about("steps_per_epoch"):
         is_whole = (request.epochs.steps or 0) % request.model.steps_per_execution == 0
         require(is_whole, "it must be a multiple of steps_per_execution")
+
+
+@dataclass
+class Sizing:
+    """The arguments of `fit` that decide the job's `batch` and `sync`."""
+
+    machines: int
+    link: str | None
+    microbatch: int | None

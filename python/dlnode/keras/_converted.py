@@ -5,6 +5,7 @@ from __future__ import annotations
 import abc
 import hashlib
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -12,8 +13,10 @@ import numpy as np
 from dlnode._json import Json
 from dlnode._refusals import Refusals, require
 from dlnode._run import _rates
+from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _schedules
-from dlnode.keras._arguments import Request
+from dlnode.keras._arguments import Request, Sizing
+from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._source import Source
 from dlnode.keras._variables import Tensor
@@ -27,6 +30,7 @@ class Converted(abc.ABC):
 
     tensors: The weights, by their names in a checkpoint.
     scalars: The job's name for each key of the logs that is one number, also for those of validation.
+    job_scalars: The names of the values in the job's history, in their order. They are known after `check`.
     """
 
     FROZEN = "weights in its frozen layers"  # as messages call the tensors of `frozen`
@@ -34,9 +38,11 @@ class Converted(abc.ABC):
 
     tensors: dict[str, Tensor]
     scalars: dict[str, str]
+    job_scalars: list[str]
 
     def __init__(self, request: Request, training: Source, rules: Rules) -> None:
         self.request, self.model, self.callbacks, self.rules = request, request.model, request.callbacks, rules
+        self.optimizer = request.model.optimizer  # a callback may give the model another one
         self.epochs = request.epochs  # until the plan replaces them
         self.training, self.validation = training, request.validation.source if request.validation else None
         self.fields: Json = {}
@@ -54,6 +60,16 @@ class Converted(abc.ABC):
             is_each_epoch = self.epochs.validation_freq == 1
             require(is_each_epoch or not is_monitored, "it must be 1 if a callback monitors validation")
 
+    # The comparison with Keras
+
+    @abc.abstractmethod
+    def check(self, directory: Path, machines: int) -> None:
+        """Compare dlnode with Keras on the first batch, in a new directory. Raise TranslationError if they differ."""
+
+    @abc.abstractmethod
+    def warn(self) -> None:
+        """Warn of the known differences from `model.fit`."""
+
     # The data
 
     @abc.abstractmethod
@@ -67,6 +83,19 @@ class Converted(abc.ABC):
     @abc.abstractmethod
     def column_names(self) -> list[list[str]]:
         """Return the names of the arrays in each column of a feed."""
+
+    def example_arrays(self, batch: Batch) -> dict[str, Any]:
+        """Return the arrays by which a run knows the shapes of its fed training data."""
+        return self.arrays(batch)
+
+    @abc.abstractmethod
+    def largest_batch(self, job: Json) -> int:
+        """Return the number of samples for which a fed batch has room."""
+
+    @property
+    def probed_batch(self) -> int:
+        """The number of samples in the largest of the first batches."""
+        return max(source.batch_size for source in (self.training, self.validation) if source)
 
     def for_feed(self, batch: Batch, is_training: bool) -> tuple[dict[str, Any], bytes]:
         """Return the arrays of a fed batch, and the program that it must bring. That is usually empty."""
@@ -87,6 +116,19 @@ class Converted(abc.ABC):
         """Return the initial state of a run."""
         return self.tensors | self.other_tensors(_optimizer.iterations(self.model.optimizer))
 
+    @property
+    @abc.abstractmethod
+    def trained(self) -> dict[str, Tensor]:
+        """The weights that the model takes from a checkpoint."""
+
+    @abc.abstractmethod
+    def load(self, path: Path, tensors: dict[str, Tensor], watch: Watch) -> list[str]:
+        """Assign tensors without that counting as a change of a callback. Return the names that the file lacks."""
+
+    @abc.abstractmethod
+    def load_others(self, checkpoint: Path, tensors: dict[str, Tensor], run: Run, watch: Watch) -> None:
+        """Assign the result of `other_tensors` and the optimizer's step, from a checkpoint of a run."""
+
     # The logs
 
     @abc.abstractmethod
@@ -103,14 +145,17 @@ class Converted(abc.ABC):
     def model_job(self, **paths: str) -> Json:
         """Return the part of the job that describes the model and its data."""
 
-    def identity(self, job: Json) -> Json:
-        """Return a job without the details that may differ for the same program."""
-        return job
+    @abc.abstractmethod
+    def plan(self, job: Json, sizing: Sizing, directory: Path) -> Json:
+        """Return how a job's batch is divided, as `dlnode job plan` does. `directory` has that of the check."""
+
+    def expect_sizes(self, training: set[int], validation: set[int]) -> None:  # noqa: B027
+        """Learn the sizes that the batches are known to have."""
 
     @property
-    def corrections(self) -> set[str]:
-        """The parts of this program that the first version of the translation got wrong."""
-        return set()
+    def hides_optimizer(self) -> bool:
+        """Whether the optimizer of `compile` trains, although the job does not describe it."""
+        return False
 
     def in_keras_terms(self, message: str) -> str:
         """Replace the names of the job's layers in a message of the program."""
@@ -124,7 +169,7 @@ class Converted(abc.ABC):
             section = {"learning_rate": self.learning_rate(step), **section}
         refusals.check()
         return job | {
-            "seed": int.from_bytes(hashlib.sha256(f"{seed} {step}".encode()).digest()[:6], "big"),
+            "seed": job_seed(seed, step),
             "optimizer": {kind: section},
             "weights": job["weights"] | {"optimizer_step": step},
         }
@@ -151,3 +196,39 @@ class Converted(abc.ABC):
             starts = {epoch: start + step for epoch, step in zip(self.epochs.numbers, [0, *self.epochs.ends()])}
             self._epoch_rates[start] = _schedules.epoch_rates(self.callbacks.scheduler, self.model.optimizer, starts)
         return self._epoch_rates[start]
+
+    # Stored runs
+
+    @property
+    def version(self) -> int:
+        """The version of the rules by which a run of this conversion is recognized."""
+        return self.rules.version
+
+    @abc.abstractmethod
+    def key(self, job: Json, sizing: Sizing) -> str:
+        """Return a hash that is equal for fits that differ only in their initial state, or in who observes them."""
+
+    @abc.abstractmethod
+    def as_of(self, version: int) -> Converted | None:
+        """Return the conversion that continues the runs of an earlier version, or None if there can be no such run."""
+
+    @property
+    def corrections(self) -> set[str]:
+        """The parts of this model that the first version of the translation got wrong."""
+        return set()
+
+    def has_arguments_of(self, run: Run, key: str, job: Json, sizing: Sizing) -> bool:
+        """Report whether a run was begun by a call with this job, whose key is given."""
+        return run.key == key
+
+    def has_steps_of(self, run: Run, directory: Path) -> bool:
+        """Report whether a run with this call's arguments also computes its steps. `directory` does not exist yet."""
+        return True
+
+    def resume(self, run: Run) -> None:  # noqa: B027
+        """Adapt to the job of a stored run."""
+
+
+def job_seed(seed: int | None, step: int) -> int:
+    """Return the seed of a job, given that of Keras and the optimizer's first step."""
+    return int.from_bytes(hashlib.sha256(f"{seed} {step}".encode()).digest()[:6], "big")

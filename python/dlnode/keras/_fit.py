@@ -10,11 +10,10 @@ import keras
 
 from dlnode._refusals import Refusals
 from dlnode._run._process import Placement
-from dlnode.keras._arguments import Data, Epochs, Request, limit, require_positive
+from dlnode.keras._arguments import Data, Epochs, Request, Sizing, limit, require_positive
 from dlnode.keras._callbacks._roles import Callbacks
 from dlnode.keras._data._batches import Batch, split
 from dlnode.keras._data._source import Reading
-from dlnode.keras._jobs import Sizing
 from dlnode.keras._training import Fit
 
 

@@ -26,7 +26,6 @@ from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import are_arrays, flatten, to_numpy
 from dlnode.keras._objects import changed_arguments, overrides
 from dlnode.keras._table import _objectives
-from dlnode.keras._traced._job import Tracing
 
 _DIRECTIONS = {"down": "lower", "up": "higher"}
 _ACCURACIES = re.compile(r"^(binary|categorical)_(?=accuracy)")  # Keras chooses among them for "accuracy"
@@ -49,7 +48,7 @@ def write(run: Path, t: Converted, job: Json) -> None:
         name = key if names[metric.name] > 1 else metric.name
         metrics.append(asdict(metric) | {"scalar": scalar, "key": key, "name": name})
     numbers = t.epochs.numbers
-    settings = _optimizer_settings(t.model.optimizer) if isinstance(t, Tracing) and t.steps_optimizer else {}
+    settings = _optimizer_settings(t.model.optimizer) if t.hides_optimizer else {}
     if numbers.start:
         settings |= {"initial_epoch": numbers.start, "epochs": numbers.stop}
     legend = {"metrics": metrics, "set": _scored_set(run, t, job), "initial_epoch": numbers.start, "settings": settings}

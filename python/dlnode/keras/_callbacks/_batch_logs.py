@@ -16,8 +16,8 @@ from dlnode.keras._objects import describe
 class BatchLogs:
     """Epochs count from 1, as in the job."""
 
-    def __init__(self, t: Converted, hooks: Hooks, scalars: list[str], say: Callable[[str], None]) -> None:
-        self.t, self.scalars = t, scalars  # the names of the values in a log
+    def __init__(self, t: Converted, hooks: Hooks, say: Callable[[str], None]) -> None:
+        self.t = t
         self.hooks, self.model, self.numbers, self.say = hooks, t.model, t.epochs.numbers, say
         self.callbacks = t.callbacks.for_batches
         self.queue: collections.deque[Json] = collections.deque()
@@ -75,7 +75,8 @@ class BatchLogs:
             for callback in self.callbacks:
                 getattr(callback, f"on_{phase}_batch_begin")(batch, {})
         if (batch + 1) % together == 0 or log.get("last"):
-            logs = self.t.logs(dict(zip(self.scalars, map(float, log["values"]))), is_validation=not is_training)
+            values = dict(zip(self.t.job_scalars, map(float, log["values"])))
+            logs = self.t.logs(values, is_validation=not is_training)
             for callback in self.callbacks:
                 getattr(callback, f"on_{phase}_batch_end")(batch, logs)
         if self.model.stop_training and not self.hooks.is_stopped:

@@ -43,13 +43,12 @@ _UNREPEATED = (
 class Follower:
     """Epochs count from 1, as in the job."""
 
-    def __init__(self, t: Converted, run: Run, placement: Placement, scalars: list[str], hooks: Hooks) -> None:
+    def __init__(self, t: Converted, run: Run, placement: Placement, hooks: Hooks) -> None:
         self.t, self.run, self.placement, self.hooks = t, run, placement, hooks
-        self.scalars = scalars  # the names of the values in a checkpoint's history
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
         self.progress = Progress(t.epochs, hooks.verbose)
         self.weights = Weights(t, run, hooks, self.progress.say)
-        self.batches = BatchLogs(t, hooks, scalars, self.progress.say)
+        self.batches = BatchLogs(t, hooks, self.progress.say)
         self.feeder = Feeder(t, run) if any(data.is_fed for data in t.request.data) else None
         self.rates = t.epoch_rates(run.optimizer_step) if t.callbacks.scheduler else []
         self.ended = 0  # the number of epochs whose end the callbacks have seen
@@ -343,7 +342,7 @@ class Follower:
     def _epochs_of(self, meta: Json) -> list[Json]:
         """Return the epochs of a checkpoint, in the form of reports."""
         epochs: list[Json] = meta["history"] or []
-        names = self.scalars + [f"val_{name}" for name in self.scalars]
+        names = self.t.job_scalars + [f"val_{name}" for name in self.t.job_scalars]
         for epoch in epochs:
             values = epoch["train"] + epoch.get("validation", [])
             epoch["values"] = [{"name": name, "value": value} for name, value in zip(names, values)]

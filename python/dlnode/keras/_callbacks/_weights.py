@@ -6,15 +6,11 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-import numpy as np
-
 from dlnode._run import _checkpoints
 from dlnode._run._process import ProgramError
 from dlnode._run._workspace import Run, link_or_copy
-from dlnode.keras import _optimizer, _variables
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._converted import Converted
-from dlnode.keras._traced._job import Tracing
 from dlnode.keras._variables import Tensor
 
 
@@ -22,26 +18,17 @@ class Weights:
     """Epochs count from 1, as in the job."""
 
     def __init__(self, t: Converted, run: Run, hooks: Hooks, say: Callable[[str], None]) -> None:
-        self.run, self.hooks, self.say = run, hooks, say
+        self.t, self.run, self.hooks, self.say = t, run, hooks, say
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
-        self.is_traced = isinstance(t, Tracing)
-        self.tensors, frozen = t.tensors, {} if self.is_traced else t.frozen  # a traced step may change any variable
-        self.trained = {name: tensor for name, tensor in self.tensors.items() if name not in frozen}
-        self.state = t.other_tensors(step=1)  # of the optimizer with which the run began
-        self.optimizer = t.model.optimizer
+        self.tensors, self.trained, self.optimizer = t.tensors, t.trained, t.optimizer
+        self.others = t.other_tensors(step=1)
 
     def load(self, checkpoint: Path) -> None:
         """Put the trained weights and the optimizer state of a checkpoint into the model."""
         absent = self._load(_checkpoints.weights(checkpoint), self.trained)
         if missing := [name for name in absent if self.tensors[name].variable.trainable]:
             raise ProgramError(f"{checkpoint} lacks the tensors {', '.join(missing)}")
-        if self.is_traced:  # its state has the step of each optimizer
-            self._load(checkpoint / "state.safetensors", self.state)
-        elif step := self.run.optimizer_step + _checkpoints.manifest(checkpoint)["step"]:
-            _optimizer.set_iterations(self.optimizer, step)
-            for name in self._load(checkpoint / "state.safetensors", self.state):
-                variable = self.state[name].variable  # local steps have no first moment
-                self.hooks.watch.assign(variable, np.zeros(variable.shape, "float32"))
+        self.t.load_others(checkpoint, self.others, self.run, self.hooks.watch)
 
     def apply_averages(self) -> bool:
         """Give the model the averaged weights of an optimizer with use_ema. Report whether there are any."""
@@ -51,12 +38,7 @@ class Weights:
         return has_averages
 
     def _load(self, path: Path, tensors: dict[str, Tensor]) -> list[str]:
-        """Assign tensors without that counting as a change of a callback. Return the names that the file lacks."""
-        if not self.is_traced:
-            return _variables.load(path, tensors, self.hooks.watch.assign)
-        absent = _variables.load(path, tensors)
-        self.hooks.watch.remember_model()
-        return absent
+        return self.t.load(path, tensors, self.hooks.watch)
 
     def _best_epoch(self) -> int | None:
         """Return the epoch whose weights EarlyStopping would restore now. It is below 1 if an earlier run had it."""

@@ -47,7 +47,7 @@ class Feeder:
         self.t, self.run = t, run
         self.training = t.training.fed.reader if t.training.fed else None
         self.validation = t.validation.fed.reader if t.validation and t.validation.fed else None
-        self.largest = int(_job_file.field(run.path / "job.yaml", "feed")["largest_batch"])
+        self.largest = int(_job_file.read(run.path / "job.yaml")["feed"]["largest_batch"])
         self.names = t.column_names()
         self.empty = [column[:0] for column in self._columns(t.arrays(t.training.first))]
         widths = [int(np.prod(column.shape[1:])) for column in self.empty]

@@ -8,7 +8,7 @@ import math
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import keras
 import numpy as np
@@ -22,8 +22,10 @@ from dlnode.keras import _private, _variables
 from dlnode.keras._data._batches import FIRST_SAMPLES, Batch, for_layers
 from dlnode.keras._data._calls import call_model
 from dlnode.keras._data._leading import to_backend
-from dlnode.keras._table._job import Translation
 from dlnode.keras._versions import REFERENCE
+
+if TYPE_CHECKING:
+    from dlnode.keras._table._job import Translation
 
 _FEWEST_SAMPLES = 4
 _LEAST_SPREAD = 1e-3  # of the outputs between samples, as a share of their size; with less, agreement shows little
@@ -50,7 +52,6 @@ def ask(t: Translation, directory: Path, job: Json, command: str, *flags: str) -
 class Checked(NamedTuple):
     scalars: list[str]  # the names of the values in the job's history
     has_exact_outputs: bool  # whether an output with an absolute error equals its target somewhere
-    plan: Json  # of the batch, if the step is traced
 
 
 def check(t: Translation, directory: Path) -> Checked:
@@ -70,7 +71,7 @@ def check(t: Translation, directory: Path) -> Checked:
         output.fields["loss"] == "mean_absolute_error" and (values.ravel() == arrays[output.target].ravel()).any()
         for output, values in zip(t.objectives.outputs, outputs)
     )
-    return Checked(scalars, any(is_exact), {})
+    return Checked(scalars, any(is_exact))
 
 
 def _compare_amplified(t: Translation, directory: Path, reference: _Reference) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import weakref
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import keras
 
@@ -11,9 +11,11 @@ from dlnode._refusals import warn
 from dlnode.keras import _private
 from dlnode.keras._data._calls import is_masked
 from dlnode.keras._data._differences import warn_of_unknown_length
-from dlnode.keras._table._job import Translation
 from dlnode.keras._table._network import RECURRENT
 from dlnode.keras._versions import NEWEST_KERAS, REFERENCE, keras_release
+
+if TYPE_CHECKING:
+    from dlnode.keras._table._job import Translation
 
 # For each call of `compile`, by its loss tracker, the ids of the variables that its first fit has trained.
 _trained: weakref.WeakKeyDictionary[Any, set[int]] = weakref.WeakKeyDictionary()

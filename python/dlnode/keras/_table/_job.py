@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 import math
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import keras
@@ -11,17 +13,19 @@ import numpy as np
 
 from dlnode._json import Json
 from dlnode._refusals import NeedsFeed, Refusals, SeveralShapes, require
-from dlnode._run import _job_file
-from dlnode.keras import _objects, _optimizer, _private
-from dlnode.keras._arguments import Request
+from dlnode._run import _checkpoints, _job_file
+from dlnode._run._workspace import Run
+from dlnode.keras import _objects, _optimizer, _private, _variables
+from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._callbacks import _logs
+from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import Batch, flatten, for_layers, without_bools
 from dlnode.keras._data._calls import call_model, is_masked, symbolic, trace
 from dlnode.keras._data._leading import to_backend
 from dlnode.keras._data._source import Source
 from dlnode.keras._objects import describe, overrides
-from dlnode.keras._table import _objectives, _obstacles, _optimizers
+from dlnode.keras._table import _check, _differences, _objectives, _obstacles, _optimizers, _plan
 from dlnode.keras._table._inputs import Inputs
 from dlnode.keras._table._network import Network
 from dlnode.keras._table._objectives import Objectives
@@ -96,6 +100,7 @@ class Translation(Converted):
         self.inputs, self.trace, self.net = inputs, inputs.trace, inputs.net
         self.tensors, self.origins = self.net.tensors, self.net.origins
         self.has_weights = any(source and source.first.weight is not None for source in (training, self.validation))
+        self.has_exact_outputs = False  # known after the check
         self.objectives = Objectives(self.model, self.trace.outputs, self.net, inputs.masks, refusals)
         self.scalars = dict(sorted(self.objectives.scalars.items()))
         if request.validation:
@@ -138,6 +143,12 @@ class Translation(Converted):
         is_same = validation.batch_size == training.batch_size and not training.fed
         if not is_same and any(is_masked(output.tensor) for output in self.objectives.outputs):
             raise NeedsFeed("its masked loss has other batches than training", is_validation=True)
+
+    def check(self, directory: Path, machines: int) -> None:
+        self.job_scalars, self.has_exact_outputs = _check.check(self, directory)
+
+    def warn(self) -> None:
+        _differences.warn_of_differences(self, self.has_exact_outputs)
 
     @property
     def frozen(self) -> dict[str, Tensor]:
@@ -183,8 +194,26 @@ class Translation(Converted):
         columns = [[name] for name in self.inputs.tensors] + [[output.target for output in self.objectives.outputs]]
         return columns + ([["weight"]] if self.has_weights else [])
 
+    def largest_batch(self, job: Json) -> int:
+        return _plan.largest_batch(self, job)
+
     def other_tensors(self, step: int) -> dict[str, Tensor]:
         return _optimizers.state(self.model.optimizer, self.tensors) if step else {}
+
+    @property
+    def trained(self) -> dict[str, Tensor]:
+        frozen = self.frozen
+        return {name: tensor for name, tensor in self.tensors.items() if name not in frozen}
+
+    def load(self, path: Path, tensors: dict[str, Tensor], watch: Watch) -> list[str]:
+        return _variables.load(path, tensors, watch.assign)
+
+    def load_others(self, checkpoint: Path, tensors: dict[str, Tensor], run: Run, watch: Watch) -> None:
+        if step := run.optimizer_step + _checkpoints.manifest(checkpoint)["step"]:
+            _optimizer.set_iterations(self.optimizer, step)
+            for name in self.load(checkpoint / "state.safetensors", tensors, watch):
+                variable = tensors[name].variable  # local steps have no first moment
+                watch.assign(variable, np.zeros(variable.shape, "float32"))
 
     def logs(self, values: dict[str, float], is_validation: bool = False) -> dict[str, Any]:
         return {key: values[name] for key, name in sorted(self.objectives.scalars.items()) if name in values}
@@ -213,6 +242,25 @@ class Translation(Converted):
 
     def in_keras_terms(self, message: str) -> str:
         return self.net.in_keras_terms(message)
+
+    def plan(self, job: Json, sizing: Sizing, directory: Path) -> Json:
+        return _plan.plan(self, job, sizing, directory)
+
+    def key(self, job: Json, sizing: Sizing) -> str:
+        identity = self.starting_at(job, 0, _private.global_seed())
+        identity |= {"initial_epoch": self.epochs.numbers.start, "checkpoint": None}
+        if "feed" in identity:  # the sizes of the first batches may be random
+            identity["feed"] = self.request.fed_kinds
+        if self.epochs.is_fed:
+            identity["batch"] = sizing.microbatch
+        return hashlib.sha256(_job_file.encode(identity).encode()).hexdigest()
+
+    def as_of(self, version: int) -> Converted | None:
+        refusals = Refusals()
+        t = translate(self.request, Rules(version), refusals)
+        if refusals.errors:
+            raise refusals.errors[0]
+        return None if refusals else t
 
 
 def _keys(x: Any) -> list[Any]:

@@ -5,20 +5,20 @@ from __future__ import annotations
 import statistics
 from collections.abc import Collection
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 import keras
 import numpy as np
 
 from dlnode._graph._loops import STATED_BOUND
-from dlnode._graph._state import decoded, encoded, stored_name
 from dlnode._json import Json
 from dlnode._refusals import TranslationError, warn
-from dlnode._run._process import INVALID_JOB, ProgramError, query
-from dlnode._run._tensors import load_arrays, save_arrays
+from dlnode._run._probe import run_step
 from dlnode.keras._data._differences import warn_of_unknown_length
-from dlnode.keras._traced._job import Tracing, as_text
-from dlnode.keras._traced._probe import Probe, probe
+from dlnode.keras._traced._probe import probe
+
+if TYPE_CHECKING:
+    from dlnode.keras._traced._job import Tracing
 
 # Of the relative errors. Rounding moves a value across the kink of a ReLU or a maximum now and then, and a deep network
 # with normalizations amplifies that.
@@ -37,16 +37,13 @@ def check_traced(t: Tracing, directory: Path, machines: int) -> Json:
     losses = [value for name, value in expected.logs.items() if name == "loss"]
     if not all(np.isfinite(loss).all() for loss in losses):
         raise ValueError("the loss of the first batch is not finite")
-    directory.mkdir()
-    plan = _run(t, expected, directory, machines)
+    entries = t.captured.state.entries
+    weights, logs, plan = run_step(directory, expected.file, entries, expected.state, expected.tensors, machines)
     if not expected.is_repeatable:
         warn("the step has a random operation whose numbers dlnode cannot repeat, so it is not compared with Keras")
         return plan
 
-    results = load_arrays(directory / "results.safetensors")
-    variables = [tensor.variable for tensor in t.tensors.values()]
-    state = expected.state | {v.entry.name: decoded(v.entry, results[stored_name(v.entry)]) for v in variables}
-    errors = expected.errors(state, {name: results[f"log/{name}"] for name in expected.logs})
+    errors = expected.errors(expected.state | weights, logs)
     for group, tolerance in (_TOLERANCES | {"gradients": gradient_tolerance(errors["gradients"].values())}).items():
         for label, error in errors[group].items():
             is_compared = group != "logs" or "loss" in label  # rounding may move a sample across a metric's threshold
@@ -62,21 +59,6 @@ def gradient_tolerance(errors: Collection[float]) -> float:
     median = statistics.median_low(errors) if errors else 0
     widened = min(_TIMES_MEDIAN * median, _LARGEST_TOLERANCE) if median < _SMALL_MEDIAN else 0
     return max(_TOLERANCES["gradients"], widened)
-
-
-def _run(t: Tracing, expected: Probe, directory: Path, machines: int) -> Json:
-    entries = [entry for entry in t.captured.state.entries if expected.state[entry.name].size]
-    inputs: dict[str, Any] = {stored_name(e): encoded(e, expected.state[e.name]) for e in entries}
-    columns = [tensor.reshape(len(tensor), -1) for tensor in expected.tensors]
-    save_arrays(directory / "inputs.safetensors", inputs | {"samples": np.concatenate(columns, 1, dtype="float32")})
-    (directory / "program").write_bytes(as_text(expected.file))
-    try:
-        files = "program", "inputs.safetensors", "results.safetensors"
-        return query(directory, "job", "probe", *files, f"--machines={machines}")
-    except ProgramError as error:
-        if error.returncode != INVALID_JOB:
-            raise
-        raise TranslationError(*str(error).splitlines()) from None
 
 
 def warn_of_tracing(t: Tracing) -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import base64
-import gzip
 import hashlib
 import json
 import math
@@ -15,16 +13,19 @@ import keras
 import numpy as np
 
 from dlnode._data._samples import Form, Samples, form_of
+from dlnode._graph._file import as_text, from_text
 from dlnode._graph._state import WEIGHT_ROLES
 from dlnode._json import Json
 from dlnode._refusals import NeedsFeed, Refusals, require
 from dlnode._run import _job_file
-from dlnode.keras import _optimizer, _private
-from dlnode.keras._arguments import Request
+from dlnode._run._workspace import Run
+from dlnode.keras import _optimizer, _private, _variables
+from dlnode.keras._arguments import Request, Sizing
+from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import Batch, rows
 from dlnode.keras._data._source import SEVERAL_SHAPES, Source
-from dlnode.keras._traced import _obstacles
+from dlnode.keras._traced import _check, _obstacles, _resuming
 from dlnode.keras._traced._batches import for_step
 from dlnode.keras._traced._capture import capture
 from dlnode.keras._traced._front import Front, find_front
@@ -34,33 +35,15 @@ from dlnode.keras._versions import Rules
 
 MOST_FURTHER_SIZES = 256  # of the batches of a feed or their samples; a step is traced for each while the nodes train
 
-_IDENTIFYING_SIZE = 4  # of the step that stands for those of uneven batches
-
-
-def can_trace() -> bool:
-    return keras.backend.backend() in ("jax", "tensorflow")
-
-
-def why_no_tracing() -> list[str]:
-    """Return what an error adds to the obstacles of the table, if the step cannot be traced."""
-    cause = f"dlnode could trace such a step, but not with the backend {keras.backend.backend()}"
-    return [f"{cause}. If the model's own code uses only keras.ops, set KERAS_BACKEND=jax or KERAS_BACKEND=tensorflow"]
-
-
-def as_text(file: bytes) -> bytes:
-    """Return a program in the form that a job or a batch has."""
-    return base64.b64encode(gzip.compress(file, compresslevel=4, mtime=0))
-
 
 class Tracing(Converted):
-    """Raises TranslationError with each part that cannot be traced. `cause` is an obstacle of the table."""
+    """Raises TranslationError with each part that cannot be traced."""
 
     FROZEN = "values in the variables that it does not train"
     ALLOWS_NONFINITE = True
 
-    def __init__(self, request: Request, training: Source, cause: str) -> None:
+    def __init__(self, request: Request, training: Source) -> None:
         super().__init__(request, training, Rules())
-        self.cause = cause
         self._require_storable()
         refusals = Refusals()
         _obstacles.refuse_for_tracing(request, refusals)
@@ -82,6 +65,8 @@ class Tracing(Converted):
         self.steps = {(step["kind"], step["batch_size"]): step for step in self.file["steps"]}  # of the job
         self.further: dict[tuple[str, int, Form], bytes] = {}  # the programs that batches of the feed bring
         self.log_shapes = {step["kind"]: _log_shapes(step) for step in self.file["steps"]}
+        self.job_scalars = self._job_scalars()
+        self.checked_plan: Json = {}  # of the check's batch
         self.scalars = {
             prefix + key: prefix + key
             for kind, prefix in (("train", ""), ("test", "val_"))
@@ -139,6 +124,14 @@ class Tracing(Converted):
         held = set(map(id, self.captured.constants.values()))
         return [entry.variable for entry in entries if id(entry.variable) not in listed | held]
 
+    # The comparison with Keras
+
+    def check(self, directory: Path, machines: int) -> None:
+        self.checked_plan = _check.check_traced(self, directory, machines)
+
+    def warn(self) -> None:
+        _check.warn_of_tracing(self)
+
     # The steps
 
     def _changed(self) -> set[str]:
@@ -148,31 +141,28 @@ class Tracing(Converted):
         return {entry.name for i, entry in entries if any(values[i] != i for values in outputs)}
 
     @property
-    def steps_optimizer(self) -> bool:
-        """Whether a step applies the optimizer of `compile`. A step of the user's own may have others."""
+    def hides_optimizer(self) -> bool:
+        """A step of the user's own may apply other optimizers instead."""
         identity, changed = self.captured.tracer.backend.identity, self._changed()
         counter = identity(_private.step_counter(self.model.optimizer))
         return any(entry.variable is counter and entry.name in changed for entry in self.captured.state.entries)
 
-    def trace_for(self, training: set[int], validation: set[int]) -> None:
+    def expect_sizes(self, training: set[int], validation: set[int]) -> None:
         """Give the job the steps for some batch sizes, and no others."""
         refusals, steps = Refusals(), {}
         for kind, sizes in ("train", training), ("test", validation):
             for size in sorted(sizes, reverse=True):
                 with refusals.about(f"a batch of {size} samples"):
-                    steps[kind, size] = self.steps.get((kind, size)) or json.loads(self._trace(kind, size))["steps"][0]
+                    steps[kind, size] = self.step(kind, size)
         refusals.check()
         self.steps = steps
 
-    def _trace(self, kind: str, size: int) -> bytes:
-        """Return a program with one step."""
+    def step(self, kind: str, size: int) -> Json:
+        """Return the step for a batch size, in the JSON form."""
+        if (kind, size) in self.steps:
+            return dict(self.steps[kind, size])
         blank = self.examples[kind].map(lambda array: np.broadcast_to(array[:1], (size, *array.shape[1:])))
-        return self.captured.further(kind, blank)
-
-    def resume(self, job: Path) -> None:
-        """Take the steps of the stored job, since the first batches of fed data may have other sizes now."""
-        file = json.loads(gzip.decompress(base64.b64decode(_job_file.field(job, "program")["steps"])))
-        self.steps = {(step["kind"], step["batch_size"]): step for step in file["steps"]}
+        return dict(json.loads(self.captured.further(kind, blank))["steps"][0])
 
     def _further_program(self, kind: str, batch: Batch) -> bytes:
         """Return the program that a batch of the feed must bring, or nothing if the job has its step."""
@@ -200,6 +190,14 @@ class Tracing(Converted):
             batch = batch._replace(x=keras.tree.map_structure(lambda array: array * factor, batch.x))
         return self.samples.arrays(batch.arrays)
 
+    def example_arrays(self, batch: Batch) -> dict[str, Any]:
+        return self.arrays(batch, is_training=True)
+
+    def largest_batch(self, job: Json) -> int:
+        """Each sample may need memory."""
+        feeds = [source.fed for source in (self.training, self.validation) if source and source.fed]
+        return self.probed_batch * (4 if any(fed.is_uneven for fed in feeds) else 1)
+
     def for_feed(self, batch: Batch, is_training: bool) -> tuple[dict[str, Any], bytes]:
         batch = self._for_step(batch, is_training)
         return self._arrays(batch, 1), self._further_program("train" if is_training else "test", batch)
@@ -209,7 +207,7 @@ class Tracing(Converted):
         return (self.arrays(batch, source.scale, source is self.training) for batch in batches)
 
     def column_names(self) -> list[list[str]]:
-        return [[name] for name in [*self.samples.names, Samples.TARGET]]
+        return [[name] for name in [*self.samples.names, *self.samples.targets]]
 
     # The state
 
@@ -229,11 +227,23 @@ class Tracing(Converted):
     def start(self) -> dict[str, Tensor]:
         return initial_tensors(self.captured.state)
 
+    @property
+    def trained(self) -> dict[str, Tensor]:
+        """A step for another batch size may change any variable."""
+        return self.tensors
+
+    def load(self, path: Path, tensors: dict[str, Tensor], watch: Watch) -> list[str]:
+        absent = _variables.load(path, tensors)
+        watch.remember_model()
+        return absent
+
+    def load_others(self, checkpoint: Path, tensors: dict[str, Tensor], run: Run, watch: Watch) -> None:
+        """The tensors include the step of each optimizer."""
+        self.load(checkpoint / "state.safetensors", tensors, watch)
+
     # The logs
 
-    @property
-    def job_scalars(self) -> list[str]:
-        """The names of the values in the job's history, in their order."""
+    def _job_scalars(self) -> list[str]:
         shapes = (self.log_shapes.get(kind, {}) for kind in ("train", "test"))
         names = dict.fromkeys(name for logs in shapes for key, shape in logs.items() for name in _names(key, shape))
         return sorted(names, key=lambda name: name != "loss")
@@ -258,7 +268,7 @@ class Tracing(Converted):
         arrays = {
             **paths,
             "inputs": [{"name": name, **(scaling if i < inputs else {})} for i, name in enumerate(self.samples.names)],
-            "targets": [{"name": Samples.TARGET}],
+            "targets": [{"name": name} for name in self.samples.targets],
             "allow_nonfinite": self.ALLOWS_NONFINITE,
         }
         program: Json = {"steps": as_text(self._file()).decode()}
@@ -275,20 +285,44 @@ class Tracing(Converted):
     def _file(self) -> bytes:
         return json.dumps(self.file | {"steps": list(self.steps.values())}, separators=(",", ":")).encode()
 
-    def identity(self, job: Json) -> Json:
-        """The compressed bytes depend on the version of zlib, and the sizes of fed batches may be random."""
-        kinds = {"train": self.training, "test": self.validation}
-        uneven = [kind for kind, source in kinds.items() if source and source.fed and source.fed.is_uneven]
-        steps = [step for (kind, _), step in self.steps.items() if kind not in uneven]
-        digest = hashlib.sha256(json.dumps([self.file["state"], steps]).encode())
-        for kind in uneven:
-            digest.update(self._trace(kind, _IDENTIFYING_SIZE))
-        return job | {"program": job["program"] | {"steps": digest.hexdigest()}}
+    def plan(self, job: Json, sizing: Sizing, directory: Path) -> Json:
+        batch, plan = job["batch"], self.checked_plan
+        microbatch = min(batch.get("microbatch") or plan["batch"]["microbatch"], batch["global"])
+        limit = "of its microbatch" if "microbatch" in batch else plan["limit"]
+        nodes = math.ceil(batch["global"] / microbatch)
+        return plan | {"batch": batch | {"microbatch": microbatch}, "nodes": nodes, "limit": limit}
 
     def learning_rate(self, start: int) -> float | Json:
         if _optimizer.has_rate_variable(self.model.optimizer):
             return super().learning_rate(start)
         return 0.001  # the program computes its rate, and ignores this one
+
+    # Stored runs
+
+    @property
+    def version(self) -> int:
+        return _resuming.VERSION
+
+    def key(self, job: Json, sizing: Sizing) -> str:
+        return _resuming.key(self, job, sizing)
+
+    def as_of(self, version: int) -> Converted | None:
+        return self if version == _resuming.HASHED_PROGRAMS else None
+
+    def has_arguments_of(self, run: Run, key: str, job: Json, sizing: Sizing) -> bool:
+        if run.version == _resuming.HASHED_PROGRAMS:
+            return _resuming.has_stored_arguments(self, job, sizing, run)
+        return run.key == key
+
+    def has_steps_of(self, run: Run, directory: Path) -> bool:
+        job = _job_file.read(run.path / "job.yaml")
+        return _resuming.has_same_steps(self, from_text(job["program"]["steps"]), directory)
+
+    def resume(self, run: Run) -> None:
+        """Take the steps and the columns of the stored job. The first batches of fed data may have other sizes now."""
+        job = _job_file.read(run.path / "job.yaml")
+        self.steps = {(step["kind"], step["batch_size"]): step for step in from_text(job["program"]["steps"])["steps"]}
+        self.samples.targets = [target["name"] for target in job["data"]["arrays"].get("targets", ())]
 
 
 def _whole_batch(source: Source) -> Batch:

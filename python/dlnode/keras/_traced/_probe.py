@@ -16,6 +16,7 @@ from typing import Any
 import keras
 import numpy as np
 
+from dlnode._graph._compare import log_error, norm, relative_error, state_error
 from dlnode._graph._state import Arrays
 from dlnode.keras._private import optimized_variables
 from dlnode.keras._traced import _lower, _private
@@ -28,8 +29,6 @@ GRADIENT = "gradient:"  # begins the name of a log that is a gradient; the varia
 
 _NESTED_RATE = 0.01  # of the plain gradient descent that replaces an optimizer within a loop or branch
 _SHARE_OF_ALL = 0.01  # a smaller part of the whole gradient is compared as if it had this size
-_ROUNDING = 1e-4  # of a weight or statistic, as a share of its norm; a smaller change counts as that much
-_SMALL_LOG = 0.01  # a smaller log is compared as if it had this size
 
 
 @dataclasses.dataclass
@@ -61,14 +60,16 @@ class Probe:
         beyond a threshold, so rounding may change a log other than a loss by the share of a sample.
         """
         gradients = [name for name in self.logs if name.startswith(GRADIENT)]
-        whole = math.hypot(*(_norm(self.logs[name]) for name in gradients))
+        whole = math.hypot(*(norm(self.logs[name]) for name in gradients))
         found: dict[str, dict[str, float]] = {"logs": {}, "gradients": {}, "state": {}}
         for name, wanted in self.logs.items():
-            group, least = ("gradients", _SHARE_OF_ALL * whole) if name in gradients else ("logs", _SMALL_LOG)
-            found[group][self.labels[name]] = _error(logs[name], wanted, max(_norm(wanted), least))
+            if name in gradients:
+                scale = max(norm(wanted), _SHARE_OF_ALL * whole)
+                found["gradients"][self.labels[name]] = relative_error(logs[name], wanted, scale)
+            else:
+                found["logs"][self.labels[name]] = log_error(logs[name], wanted)
         for name, wanted in self.next_state.items():
-            change = max(_norm(_difference(wanted, self.state[name])), _ROUNDING * _norm(wanted), _ROUNDING)
-            found["state"][self.labels[name]] = _error(next_state[name], wanted, change)
+            found["state"][self.labels[name]] = state_error(next_state[name], wanted, self.state[name])
         return found
 
 
@@ -141,22 +142,3 @@ class _Recorder:
 
 def _weights_of(optimizer: Any) -> list[Any]:
     return optimized_variables(_private.inner_optimizer(optimizer))
-
-
-def _norm(array: Any) -> float:
-    elements = np.asarray(array, "float64")
-    return float(np.linalg.norm(elements[np.isfinite(elements)]))
-
-
-def _difference(got: Any, wanted: Any) -> Any:
-    """Return got - wanted, which is 0 where both are the same infinity, or NaN."""
-    got, wanted = np.asarray(got, "float64").ravel(), np.asarray(wanted, "float64").ravel()
-    differs = (got != wanted) & ~(np.isnan(got) & np.isnan(wanted))
-    return got[differs] - wanted[differs]
-
-
-def _error(got: Any, wanted: Any, scale: float) -> float:
-    difference = _difference(got, wanted)
-    if not difference.size:
-        return 0.0
-    return _norm(difference) / scale if scale and np.isfinite(difference).all() else math.inf

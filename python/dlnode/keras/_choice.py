@@ -1,0 +1,147 @@
+"""Chooses how a model is converted: by the table of layers if that is sure of it, and otherwise by tracing its step."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable
+from typing import NamedTuple
+
+import keras
+
+from dlnode._refusals import Disagreement, NeedsFeed, Refusals, require, warn
+from dlnode._run._workspace import Workspace
+from dlnode.keras import _optimizer, _schedules
+from dlnode.keras._arguments import Request, Sizing
+from dlnode.keras._converted import Converted
+from dlnode.keras._data import _opening
+from dlnode.keras._data._batches import for_layers
+from dlnode.keras._table._job import translate
+from dlnode.keras._traced._job import Tracing
+from dlnode.keras._versions import Rules
+
+
+class Choice(NamedTuple):
+    """A conversion that has passed its check, and whose data is stored or fed."""
+
+    t: Converted
+    data: _opening.JobData
+    obstacle: str  # of the table, for which the step is traced; empty if the model is translated
+
+    @property
+    def is_traced(self) -> bool:
+        return bool(self.obstacle)
+
+
+def choose(
+    request: Request, sizing: Sizing, workspace: Callable[[], Workspace], found: Refusals, obstacle: str = ""
+) -> Choice:
+    """Translate a model, or else trace its step. Raise TranslationError with all obstacles if neither works.
+
+    Args:
+        workspace: Opens the directory of the runs. A model that is refused before its check needs none.
+        found: The obstacles that the arguments and the data have shown.
+        obstacle: That of an earlier choice in this fit, after which the table is not tried again.
+    """
+    while True:
+        try:
+            t = None
+            if not obstacle:
+                t, obstacle = _translated(request, sizing, workspace, found)
+            t = t or _traced(request, sizing, workspace)
+            return Choice(t, _opening.store_all(t, workspace()), obstacle)
+        except NeedsFeed as need:  # each of the two sources raises it at most once
+            _opening.feed_instead(request.data[need.is_validation], need.reason)
+
+
+def _translated(
+    request: Request, sizing: Sizing, workspace: Callable[[], Workspace], found: Refusals
+) -> tuple[Converted | None, str]:
+    """Return the checked translation, or else the first obstacle, if tracing may overcome it."""
+    general, of_table = Refusals(), Refusals()
+    general.parts, general.errors = list(found.parts), list(found.errors)
+    _divide_work(request)
+    t = translate(request, Rules(), of_table)
+    if t and not of_table or not can_trace():
+        _refuse_feeds(request, sizing, general)
+    if general or of_table and not of_table.parts:
+        general.errors += of_table.errors
+        general.parts += of_table.parts if not can_trace() else []
+        _raise(request, general)
+    if of_table.parts and not can_trace():
+        of_table.parts += why_no_tracing()
+    if t and not of_table:
+        _check(t, sizing, workspace(), of_table)
+    if of_table.parts and can_trace():
+        return None, of_table.parts[0]
+    _raise(request, of_table)
+    return t, ""
+
+
+def _traced(request: Request, sizing: Sizing, workspace: Callable[[], Workspace]) -> Converted:
+    """Return the checked steps of the model."""
+    refusals = Refusals()
+    _opening.open_by_default(request, refusals)  # a traced step is never planned anew, and has no runs of version 1
+    refusals.check()
+    _divide_work(request)
+    assert request.training.source, "a request without obstacles has its data"
+    with refusals.about(""):
+        t = Tracing(request, request.training.source)
+    if not refusals:
+        _check(t, sizing, workspace(), refusals)
+    _raise(request, refusals)
+    return t
+
+
+def _check(t: Converted, sizing: Sizing, workspace: Workspace, refusals: Refusals) -> None:
+    with refusals.about(""):
+        try:
+            check(t, sizing, workspace)
+        except Disagreement as error:
+            if can_trace():
+                warn(f"please report a bug in dlnode, which traces the step instead: {error.parts[0]}", RuntimeWarning)
+            raise
+
+
+def check(t: Converted, sizing: Sizing, workspace: Workspace) -> None:
+    directory = workspace.scratch / "check"
+    shutil.rmtree(directory, ignore_errors=True)  # it exists after an earlier conversion
+    t.check(directory, sizing.machines)
+
+
+def _divide_work(request: Request) -> None:
+    """Decide which of the epochs' ends and rates the job knows, and which Python gives it."""
+    callbacks, optimizer, epochs = request.callbacks, request.model.optimizer, request.epochs
+    scheduler, plateau = callbacks.scheduler, callbacks.plateau
+    epochs.is_fed = request.training.is_fed
+    request.other_variables = []  # until a step is traced
+    if _optimizer.has_rate_variable(optimizer):
+        if scheduler and (epochs.is_fed or not _schedules.is_foreseeable(scheduler, optimizer, epochs.numbers)):
+            callbacks.leave_to_python(scheduler)
+        if plateau and not _optimizer.current_rate(optimizer) > 0:
+            callbacks.leave_to_python(plateau)
+
+
+def _refuse_feeds(request: Request, sizing: Sizing, refusals: Refusals) -> None:
+    """Refuse fed data if the job has to be planned anew, as that of a traced step never is."""
+    for data in request.data:
+        if data.source and data.source.fed:
+            with refusals.about(data.name):
+                cause = f"it cannot be stored, because {data.source.fed.reason}"
+                require(sizing.machines == 1, f"machines= plans new batches for stored data, but {cause}")
+
+
+def _raise(request: Request, refusals: Refusals) -> None:
+    """If there are obstacles, raise them together with those that would show only while the data is stored."""
+    if refusals.parts:
+        _opening.survey_all(request, for_layers if not can_trace() else lambda batch: batch, refusals)
+    refusals.check()
+
+
+def can_trace() -> bool:
+    return keras.backend.backend() in ("jax", "tensorflow")
+
+
+def why_no_tracing() -> list[str]:
+    """Return what an error adds to the obstacles of the table, if the step cannot be traced."""
+    cause = f"dlnode could trace such a step, but not with the backend {keras.backend.backend()}"
+    return [f"{cause}. If the model's own code uses only keras.ops, set KERAS_BACKEND=jax or KERAS_BACKEND=tensorflow"]

@@ -1,0 +1,57 @@
+"""Divides the batch of a translated model into microbatches, or plans a new one for several machines."""
+
+from __future__ import annotations
+
+import math
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from dlnode._json import Json
+from dlnode.keras._arguments import Sizing
+from dlnode.keras._table._check import ask
+
+if TYPE_CHECKING:
+    from dlnode.keras._table._job import Translation
+
+_LARGEST_BATCH = 1 << 16  # in a feed, unless the first ones are larger or each sample of a batch needs memory
+
+
+def plan(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
+    """Return the answer of `dlnode job plan`. `directory` has that of the check."""
+    if sizing.machines == 1:
+        return _split(t, job, sizing, directory)
+    passes = {"epochs": math.ceil(t.epochs.ends()[-1] / t.epochs.batches), "steps_per_epoch": 0}  # these stay
+    flags = f"--machines={sizing.machines}", f"--link={sizing.link or '1Gbit'}"
+    return ask(t, directory, job | passes, "plan", *flags)
+
+
+def _split(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
+    """Return the plan that keeps the batch. If it divides a normalized batch, synchronize the job's layers."""
+    # This plan needs only the shapes of the data, and the check's batch opens faster.
+    question = job | t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
+    if sizing.microbatch:
+        return ask(t, directory, question, "plan")
+    if t.rules.synchronizes_normalizations:
+        question["model"] = [_synchronized(layer) for layer in job["model"]]
+    answer = ask(t, directory, question, "plan")
+    batch = answer["batch"]
+    batch["microbatch"] = t.rules.microbatch(batch["global"], batch["microbatch"])
+    answer["nodes"] = math.ceil(batch["global"] / batch["microbatch"])
+    if answer["nodes"] > 1 or t.epochs.is_fed:  # a later batch of a feed may have more microbatches
+        job["model"] = question["model"]
+    return answer
+
+
+def largest_batch(t: Translation, job: Json) -> int:
+    is_synchronized = any(fields.get("synchronized") for layer in job["model"] for fields in layer.values())
+    if is_synchronized and t.training.fed:
+        return max(t.probed_batch, t.training.batch_size * (4 if t.training.fed.is_uneven else 1))
+    return max(t.probed_batch, _LARGEST_BATCH)
+
+
+def _synchronized(layer: Json) -> Json:
+    """Return a layer of a job, which if it is a trained batch normalization uses the statistics of the whole batch."""
+    fields = layer.get("batch_normalization")
+    if fields is None or fields.get("trainable") is False:
+        return layer
+    return {"batch_normalization": fields | {"synchronized": True}}

@@ -1,0 +1,150 @@
+"""Recognizes the stored run of a traced fit, whichever release has converted its steps or written its job.
+
+A run is a candidate if it has the call's variables, data and arguments. The user's code counts too, and only the
+program shows it. So if the programs differ in more than their origins, they must have the same constants, and their
+steps must agree on the first batch. The run then continues with its own program.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from dlnode._graph import _compare
+from dlnode._graph._file import from_text
+from dlnode._graph._state import Arrays
+from dlnode._json import Json
+from dlnode._run import _job_file
+from dlnode._run._probe import run_step
+from dlnode._run._workspace import Run
+from dlnode.keras import _optimizer, _private
+from dlnode.keras._arguments import Sizing
+from dlnode.keras._converted import job_seed
+
+if TYPE_CHECKING:
+    from dlnode.keras._traced._job import Tracing
+
+VERSION = 3  # of a run whose key is the hash of its arguments
+HASHED_PROGRAMS = 2  # the version whose key hashed the job with its program, and so says nothing today
+
+_FIELDS = "shuffle", "epochs", "steps_per_epoch", "early_stopping", "reduce_on_plateau"
+
+_LOG_TOLERANCE = 1e-4
+_STATE_TOLERANCE = 0.01
+
+# Moments of 0 would hide the settings of an optimizer, and turn the rounding error of a gradient into a whole step.
+_MOMENT = 1e-4
+
+
+def key(t: Tracing, job: Json, sizing: Sizing) -> str:
+    return hashlib.sha256(json.dumps(_arguments(t, job, sizing, step=0), sort_keys=True).encode()).hexdigest()
+
+
+def _arguments(t: Tracing, job: Json, sizing: Sizing, step: int) -> Json:
+    """Return what identifies a fit apart from its steps. A change to this needs a new VERSION."""
+    arrays = job["data"]["arrays"]
+    arguments = {
+        **{name: job.get(name) for name in _FIELDS},
+        "state": t.file["state"],
+        "sizes": _even_sizes(t, list(t.steps.values())),
+        "data": [arrays["path"], arrays.get("validation")],
+        "scale": float(t.training.scale),
+        "fed": [t.request.training.is_fed, bool(t.validation and t.validation.fed)],
+        "fed_kinds": t.request.fed_kinds,
+        "learning_rate": t.learning_rate(step) if _optimizer.has_rate_variable(t.optimizer) else None,
+        "seed": _private.global_seed(),
+        "initial_epoch": t.epochs.numbers.start,
+        "microbatch": sizing.microbatch,
+        "machines": 1 if t.epochs.is_fed else sizing.machines,
+    }
+    return dict(json.loads(_job_file.encode(arguments)))
+
+
+def _even_sizes(t: Tracing, steps: list[Json]) -> list[list[object]]:
+    """Return the kind and the batch size of some steps, without those of a feed whose sizes may be random."""
+    sources = {"train": t.training, "test": t.validation}
+    uneven = [kind for kind, source in sources.items() if source and source.fed and source.fed.is_uneven]
+    return sorted([step["kind"], step["batch_size"]] for step in steps if step["kind"] not in uneven)
+
+
+def has_stored_arguments(t: Tracing, job: Json, sizing: Sizing, run: Run) -> bool:
+    """Compare a call with those of its arguments that the files of a run of the version HASHED_PROGRAMS show."""
+    stored = _job_file.read(run.path / "job.yaml")
+    if "program" not in stored:
+        return False
+    file, arrays, feed = from_text(stored["program"]["steps"]), stored["data"]["arrays"], stored.get("feed", {})
+    known = {
+        **{name: stored.get(name) for name in _FIELDS},
+        "state": file["state"],
+        "sizes": _even_sizes(t, file["steps"]),
+        "data": [arrays["path"], arrays.get("validation")],
+        "scale": arrays["inputs"][0].get("scale", 1),
+        "fed": [feed.get("training", False), feed.get("validation", False)],
+    }
+    if "early_stopping" not in stored:  # Python may have decided the stop
+        del known["early_stopping"]
+    is_set_by_callback = t.epochs.is_fed and t.callbacks.may_change  # the job has the rate from after on_epoch_begin
+    if _optimizer.has_rate_variable(t.optimizer) and not is_set_by_callback:
+        known["learning_rate"] = stored["optimizer"]["sgd"]["learning_rate"]
+    if (legend := run.path / "legend.json").exists():
+        known["initial_epoch"] = json.loads(legend.read_bytes())["initial_epoch"]
+
+    arguments, batch = _arguments(t, job, sizing, run.optimizer_step), stored["batch"]
+    return (
+        all(arguments[name] == value for name, value in known.items())
+        and (arguments["seed"] is None or job_seed(arguments["seed"], run.optimizer_step) == stored["seed"])
+        and (sizing.microbatch is None or min(sizing.microbatch, batch["global"]) == batch["microbatch"])
+    )
+
+
+def has_same_steps(t: Tracing, file: Json, directory: Path) -> bool:
+    """Report whether a stored program, which has the variables of a traced model, computes the steps of that model."""
+    if {step["kind"] for step in file["steps"]} != t.examples.keys():
+        return False
+    pairs = ((stored, t.step(stored["kind"], stored["batch_size"])) for stored in file["steps"])
+    return all(_is_same(t, *pair, directory / str(number)) for number, pair in enumerate(pairs))
+
+
+def _is_same(t: Tracing, stored: Json, traced: Json, directory: Path) -> bool:
+    old, new = stored["function"], traced["function"]
+    if stored["logs"] != traced["logs"] or old["inputs"] != new["inputs"]:
+        return False
+    if _compare.without_origins(old) == _compare.without_origins(new):
+        return True
+    # One batch shows neither the end of a schedule nor a threshold that it does not reach, but the constants do.
+    return _compare.constants(old) == _compare.constants(new) and _agree(t, stored, traced, directory)
+
+
+def _agree(t: Tracing, stored: Json, traced: Json, directory: Path) -> bool:
+    """Report whether two steps give the same logs and the same next state for the first batch."""
+    entries, state, size = t.captured.state.entries, _with_moments(t), stored["batch_size"]
+    batch = t.captured.tensors(t.examples[stored["kind"]].map(lambda a: np.resize(a, (size, *a.shape[1:]))))
+    outputs = zip(entries, stored["function"]["outputs"], traced["function"]["outputs"])
+    changed = [i for i, (entry, old, new) in enumerate(outputs) if (old, new) != (i, i) and state[entry.name].size]
+
+    def results(step: Json, name: str) -> Arrays:
+        file = t.file | {"steps": [_compare.logging_state(step, [entry.name for entry in entries], changed)]}
+        return run_step(directory / name, json.dumps(file).encode(), entries, state, batch).logs
+
+    def is_close(name: str) -> bool:
+        if not name.startswith(_compare.STATE_LOG):
+            is_alike = got[name].shape == wanted[name].shape
+            return is_alike and _compare.log_error(got[name], wanted[name]) <= _LOG_TOLERANCE
+        before = np.asarray(state[name.removeprefix(_compare.STATE_LOG)], "float32")
+        return _compare.state_error(got[name], wanted[name], before) <= _STATE_TOLERANCE
+
+    got, wanted = results(stored, "stored"), results(traced, "traced")
+    return all(map(is_close, wanted))
+
+
+def _with_moments(t: Tracing) -> Arrays:
+    """Return the present state, in which the empty moments of the optimizers have a small value."""
+    state = t.captured.state.read()
+    for entry in t.captured.state.entries:
+        if entry.role == "optimizer" and entry.dtype == "float32" and not state[entry.name].any():
+            state[entry.name][...] = _MOMENT
+    return state
