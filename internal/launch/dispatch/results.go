@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -134,7 +133,7 @@ func (r *runResults) fetchScores(ctx context.Context, from host.Peer, node rundi
 	if card == nil {
 		return err
 	}
-	return errors.Join(card.Write(string(r.dir)), os.Remove(node.Scores()))
+	return errors.Join(card.Write(string(r.dir)), files.Remove(node.Scores()))
 }
 
 // eventFiles lists the files for TensorBoard in and below a directory of a node, whose name ends in a slash.
