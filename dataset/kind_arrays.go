@@ -25,7 +25,7 @@ type Arrays struct {
 	Validation string `yaml:"validation,omitempty" json:"-"`
 	// The inputs of the model, which its layers select by name. Augmentation applies to the first.
 	Inputs []InputArray `yaml:"inputs" json:"inputs"`
-	// The targets, which the outputs of the job select by name.
+	// The targets, which the outputs of the job select by name. Only a job with a program may have none.
 	Targets []TargetArray `yaml:"targets" json:"targets"`
 	// The name of an array with the loss weight of each sample.
 	SampleWeight string `yaml:"sample_weight,omitempty" json:"sample_weight,omitempty"`
@@ -74,9 +74,6 @@ func (a *Arrays) Validate() error {
 	errs := []error{field.Given("path", a.Path, "a directory of .npy files")}
 	if len(a.Inputs) == 0 {
 		errs = append(errs, field.Missing("inputs", "a list such as [{name: x}]"))
-	}
-	if len(a.Targets) == 0 {
-		errs = append(errs, field.Missing("targets", "a list such as [{name: y, classes: 10}]"))
 	}
 	for i, in := range a.Inputs {
 		errs = append(errs, field.Within(fmt.Sprintf("inputs[%d]", i), in.validate(a.Inputs[:i])))

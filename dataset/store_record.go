@@ -84,7 +84,11 @@ func tableMeta(info Info, version int) packMeta {
 // payload returns the length of one record in bytes, without its ID, or the maximum if the lengths vary.
 func (m packMeta) payload() (int, error) {
 	size, err := m.Encoding.size()
-	if err := cmp.Or(m.Info.validate(), err); err != nil {
+	checked := m.Info
+	if m.Encoding == inArrays && checked.Target == 0 && checked.Classes == 0 { // only they may lack targets
+		checked.Target = 1
+	}
+	if err := cmp.Or(checked.validate(), err); err != nil {
 		return 0, err
 	}
 	if m.Encoding == inChats {

@@ -82,7 +82,7 @@ func (c *completer) fillSettings(j *Job) {
 	}
 	j.Checkpoint.Dir = cmp.Or(j.Checkpoint.Dir, usual.Checkpoint.Dir)
 	j.Checkpoint.Replicas = cmp.Or(j.Checkpoint.Replicas, usual.Checkpoint.Replicas)
-	if j.Optimizer == nil {
+	if j.Optimizer == nil && j.Program == nil {
 		j.Optimizer = usual.Optimizer
 	}
 

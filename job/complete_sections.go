@@ -22,7 +22,7 @@ func (c *completer) fillSections(j *Job) {
 	if j.SparseOptimizer != nil && c.isStruct("sparse_optimizer", j.SparseOptimizer) {
 		j.SparseOptimizer = c.fillSection("sparse_optimizer", j.SparseOptimizer)
 	}
-	if !c.isStruct("optimizer", j.Optimizer) {
+	if j.Optimizer == nil || !c.isStruct("optimizer", j.Optimizer) {
 		return
 	}
 	_, custom := j.Optimizer.(optim.Custom)

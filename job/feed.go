@@ -37,7 +37,6 @@ func (c *checker) feed(j *Job) {
 		field.Check(!f.Training || j.Sync == nil, "training", true, "false, since the job has sync"),
 		field.Check(j.Sync == nil || j.Sync.LocalSteps <= 1, "validation", f.Validation, "false with local steps"),
 		field.Check(!f.Training || j.Validation == nil, "training", true, "false, since the job has validation"))
-	c.check("",
-		field.Check(j.Shuffle != ShuffleShards, "shuffle", j.Shuffle, "global or none, since the job has a feed"),
-		field.Check(j.FollowsKeras(), "definitions", OwnDefinitions, "keras, since the job has a feed"))
+	const wantShuffle = "global or none, since the job has a feed"
+	c.check("", field.Check(j.Shuffle != ShuffleShards, "shuffle", j.Shuffle, wantShuffle))
 }

@@ -169,7 +169,7 @@ type Maths struct {
 	Pretrained *Pretrained `yaml:"pretrained,later,omitempty"`
 	// The layers, from input to output.
 	Model []Section `yaml:"model"`
-	// A traced Keras step, which replaces model, loss and metrics. The Python client writes it.
+	// A traced training step, which replaces model, loss, metrics and optimizer. The Python package writes it.
 	Program *Program `yaml:"program,later,omitempty"`
 	// The initial weights, from another framework or another run. By default the model is randomly initialized.
 	Weights *Weights `yaml:"weights,later,omitempty"`
@@ -199,8 +199,8 @@ type Maths struct {
 	PositiveClass string `yaml:"positive_class,later,omitempty"`
 	// The outputs of a multi-output model. Replaces loss and metrics.
 	Outputs []Output `yaml:"outputs,later,omitempty"`
-	// The optimizer and its hyperparameters.
-	Optimizer Section `yaml:"optimizer"`
+	// The optimizer and its hyperparameters. A job with a program has none.
+	Optimizer Section `yaml:"optimizer,later,omitempty"`
 	// The optimizer for the tables of embeddings that have sparse set, with its own learning rate: "adagrad", "adam",
 	// "adamw" or "sgd". If it is omitted, the job's other optimizer updates these tables too.
 	SparseOptimizer Section `yaml:"sparse_optimizer,later,omitempty"`

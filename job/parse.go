@@ -110,6 +110,7 @@ func (r Registry) read(file string, root *yaml.Node, version int, exempt func(fi
 		d.fail(search.Line, SearchSection, "this is a search file, not a job; run it with %s", advice.Dlnode("tune", file))
 	} else {
 		d.fields("", root, reflect.ValueOf(j).Elem())
+		d.dropDefaultOptimizer(j)
 		d.setRate(j)
 		d.setBalanced(j)
 		d.validate(j, exempt)

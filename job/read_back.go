@@ -30,6 +30,7 @@ func (c *completer) readBack(m Maths) {
 	restored.Numerics = numerics.V2
 	d := c.decoder()
 	d.fields("", root, reflect.ValueOf(restored).Elem())
+	d.dropDefaultOptimizer(restored)
 	if d.values >= maxValues {
 		c.warn("job", "it has more than %d values or %d nesting levels, so the trained model cannot be loaded",
 			maxValues, maxDepth)

@@ -3,6 +3,8 @@ package job
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
+	"slices"
 
 	"github.com/dlnode/dlnode/optim"
 )
@@ -18,22 +20,28 @@ type ending struct {
 
 	Optimizer       optimizerFields
 	SparseOptimizer optimizerFields `json:"sparse_optimizer"`
+	Program         map[string]json.RawMessage
 }
 
 // optimizerFields holds the fields of an optimizer, under its kind.
 type optimizerFields map[string]map[string]json.RawMessage
 
 // fixed reports whether the number of epochs affects earlier states, because the learning rate schedule depends on it.
-func (e ending) fixed() bool { return e.Optimizer.followsRun() || e.SparseOptimizer.followsRun() }
+func (e ending) fixed() bool {
+	return e.Optimizer.followsRun() || e.SparseOptimizer.followsRun() || hasScheduleOfRun(e.Program)
+}
 
 // followsRun reports whether the optimizer has a schedule that depends on the length of the run.
 func (o optimizerFields) followsRun() bool {
-	for _, fields := range o {
-		for _, value := range fields {
-			var rate optim.Schedule
-			if json.Unmarshal(value, &rate) == nil && rate.FollowsRun() {
-				return true
-			}
+	return slices.ContainsFunc(slices.Collect(maps.Values(o)), hasScheduleOfRun)
+}
+
+// hasScheduleOfRun reports whether one of some fields is such a schedule.
+func hasScheduleOfRun(fields map[string]json.RawMessage) bool {
+	for _, value := range fields {
+		var rate optim.Schedule
+		if json.Unmarshal(value, &rate) == nil && rate.FollowsRun() {
+			return true
 		}
 	}
 	return false

@@ -210,13 +210,16 @@ func (d *decoder) lastAxis(path string, n *yaml.Node) {
 	}
 }
 
-// setRate applies a top-level learning rate to the optimizer.
+// setRate applies a top-level learning rate to the optimizer, or to the program of a job without one.
 func (d *decoder) setRate(j *Job) {
-	if d.rate == nil || j.Optimizer == nil {
+	path, owner := "program", reflect.ValueOf(j.Program).Elem()
+	if j.Optimizer != nil {
+		path, owner = join("optimizer", j.Optimizer.Kind()), indirect(j.Optimizer)
+	}
+	if d.rate == nil || !owner.IsValid() {
 		return
 	}
-	path := join("optimizer", j.Optimizer.Kind())
-	fields := fieldsOf(indirect(j.Optimizer))
+	fields := fieldsOf(owner)
 	f := find(fields, "learning_rate")
 	if f == nil {
 		d.fail(d.rate.key.Line, join(path, "learning_rate"), "unknown field (want %s)", field.Either(names(fields)))

@@ -95,7 +95,6 @@ func (c *checker) job(j *Job) {
 		c.objective(j)
 		c.withoutProgram(j)
 	}
-	c.section("optimizer", j.Optimizer, c.reg.Optimizers)
 	if j.SparseOptimizer != nil {
 		c.section("sparse_optimizer", j.SparseOptimizer, c.reg.Optimizers)
 	}

@@ -2,11 +2,9 @@ package observe
 
 import (
 	"cmp"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/job"
@@ -14,11 +12,19 @@ import (
 	"github.com/dlnode/dlnode/train"
 )
 
-// Shown returns a run as the live page and the charts show it: with the names of metrics, the numbers of epochs and the
-// settings that its Legend gives. The Legend of the result has an entry for each of its Scalars. r is not modified.
+// Shown returns a run as the live page and the charts show it: with the names of metrics, the numbers of epochs, the
+// settings and the layers that its Legend gives.
+// The Legend of the result has an entry for each of its Scalars. r is not modified.
 func (r Run) Shown() Run {
 	r.Legend = cmp.Or(r.Legend, &legend.Legend{}).For(r.Scalars, r.unlistedMetric)
-	r.Settings, r.Given = r.Legend.OverSettings(withoutProgram(r.Settings), r.Given)
+	r.Settings, r.Given = r.Legend.OverSettings(legend.WithoutProgram(r.Settings), r.Given)
+	if len(r.Legend.Layers) > 0 {
+		r.Layers = nil
+		for _, layer := range r.Legend.Layers {
+			r.Layers = append(r.Layers, Layer(layer))
+		}
+		r.Legend.Layers = nil
+	}
 	if names := r.Legend.NewNames(); len(names) > 0 {
 		r.rename(names)
 	}
@@ -44,19 +50,6 @@ func (r *Run) unlistedMetric(scalar string) legend.Metric {
 		m.Better = legend.Lower
 	}
 	return m
-}
-
-// withoutProgram removes a traced step from the settings, and the fields that its job has only as placeholders.
-func withoutProgram(settings map[string]any) map[string]any {
-	if _, isTraced := settings["program.steps"]; !isTraced {
-		return settings
-	}
-	settings = maps.Clone(settings)
-	maps.DeleteFunc(settings, func(name string, _ any) bool {
-		section, _, _ := strings.Cut(name, ".")
-		return name == "program.steps" || slices.Contains([]string{"optimizer", "loss", "clip_norm"}, section)
-	})
-	return settings
 }
 
 // rename gives scalars other names. Like renumber, it copies what it changes, since other runs may share that.

@@ -25,7 +25,9 @@ func TestARunIsShownAsItsLegendSays(t *testing.T) {
 		"events": [{"text": "early stopping after epoch 2: best in epoch 1 (0.5)"}],
 		"confusion": {"epoch": 1}, "predictions": {"epoch": 2, "earlier": [{"epoch": 1}]},
 		"settings": {"epochs": 3, "program.steps": "H4sI", "optimizer": "sgd", "optimizer.momentum": 0},
+		"layers": [{"name": "model", "kind": "program", "shape": [1], "parameters": 8}],
 		"legend": {
+			"layers": [{"name": "hidden", "kind": "dense", "shape": [2], "parameters": 8, "frozen": true}],
 			"initial_epoch": 10, "metrics": [{"scalar": "err", "name": "error"}], "settings": {"optimizer": "adam"}
 		}
 	}`
@@ -34,7 +36,8 @@ func TestARunIsShownAsItsLegendSays(t *testing.T) {
 		"epochs": [{"epoch": 11, "values": {"loss": 4, "error": 2, "val_error": 3}}],
 		"events": [{"text": "early stopping after epoch 12: best in epoch 11 (0.5)"}],
 		"confusion": {"epoch": 11}, "predictions": {"epoch": 12, "earlier": [{"epoch": 11}]},
-		"settings": {"epochs": 3, "optimizer": "adam"}
+		"settings": {"epochs": 3, "optimizer": "adam"},
+		"layers": [{"name": "hidden", "kind": "dense", "shape": [2], "parameters": 8, "frozen": true}]
 	}`)
 	r := parseRun(t, stored)
 	got := r.Shown()

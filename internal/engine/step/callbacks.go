@@ -167,8 +167,12 @@ func improves(value, best report.Number, first bool, minDelta float64, maximize 
 	return float64(value) < float64(best)-minDelta
 }
 
-// rate returns the learning rate of a step: that of the schedule or of the feed, with the reductions so far.
+// rate returns the learning rate of a step: that of the schedule or of the feed, with the reductions so far. It is NaN
+// if the job has none.
 func (t *Task) rate(s *State, step uint64) float64 {
+	if t.LacksRate {
+		return math.NaN()
+	}
 	if s.Feed.Rate != nil {
 		return t.reducedRate(s, *s.Feed.Rate)
 	}

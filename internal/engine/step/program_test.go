@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
 	"github.com/dlnode/dlnode/internal/compute/program/programtest"
@@ -17,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -151,6 +153,45 @@ func TestAProgramEndsInTheRecordedBitsOfItsVersion(t *testing.T) {
 		if got := fmt.Sprintf("%.8x", sha256.Sum256(models)); got != want {
 			t.Errorf("numerics %d: the digest of the models is %s, recorded is %s", version, got, want)
 		}
+	}
+}
+
+func TestAJobNeedsALearningRateOnlyIfItsProgramHasAVariableForOne(t *testing.T) {
+	t.Parallel()
+	open := func(edit func(*program.File)) (*Task, error) {
+		j, data, start, err := testjobs.Traced{Epochs: 2, Edit: edit}.Open(t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { must(0, dataset.Close(data))(t) })
+		j.Program.LearningRate = optim.Schedule{}
+		lacking, err := NewTask(j, data, nil)
+		if err != nil {
+			return nil, err
+		}
+		return lacking.LoadWeights(start)
+	}
+	const want = "program.learning_rate: missing, but the program has a variable"
+	if _, err := open(nil); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+	built := must(open(func(file *program.File) {
+		for i := range file.State {
+			file.State[i].IsLearningRate = false
+		}
+	}))(t)
+	solo := must(NewRecomputer(built, nil, 1))(t)
+	defer solo.Close()
+	for len(solo.state.History) == 0 {
+		must(solo.Compute(t.Context()))(t)
+		solo.Commit()
+	}
+	if rate := solo.state.History[0].LR; !math.IsNaN(float64(rate)) {
+		t.Errorf("the epoch has the learning rate %v, want NaN", rate)
+	}
+	restored := must(FromSnapshot(built, Snapshot(built, solo.state)))(t)
+	if got, want := ChecksumsOf(restored, Sequential), ChecksumsOf(solo.state, Sequential); got != want {
+		t.Errorf("its checkpoint has the checksums %v, want %v", got, want)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -63,27 +64,39 @@ func (t *Task) buildProgram() error {
 	if err := t.compileProgram(); err != nil {
 		return j.Blame("program.steps", err)
 	}
-	if usesEMA(j.Optimizer) {
-		return j.Blame("optimizer.sgd.use_ema", errors.New("has no effect on a program (remove it)"))
-	}
-	if err := t.checkLogs(); err != nil {
+	if err := cmp.Or(t.setProgramRate(), t.checkLogs()); err != nil {
 		return err
 	}
 
-	layer := &weightsOnly{Custom: nn.NewCustom(), outputs: info.Target}
+	layer := &weightsOnly{Custom: nn.NewCustom(), outputs: max(1, info.Target)} // a model needs some
 	layer.Name = weightsLayer
 	for _, w := range t.Program.Weights {
 		layer.weights = append(layer.weights, nn.WeightSpec{Name: w.Name, Shape: w.Shape, Initializer: "zeros"})
 	}
 	t.spec = nn.Spec{Layers: []nn.LayerSpec{layer}, Loss: recipe.AnyTargetLoss} // a model needs one
 	t.decisions = []nn.Decision{{}}
-	model, err := nn.Build(t.spec, []int{info.InputLen()}, nn.Target{Len: info.Target})
+	model, err := nn.Build(t.spec, []int{info.InputLen()}, nn.Target{Len: layer.outputs})
 	if err != nil {
 		return j.Blame("program.steps", err)
 	}
 	t.Model, t.Trained = model, model
-	t.setOptimizers()
 	return t.Plan.Validate()
+}
+
+// setProgramRate sets Optimizer, of which only the schedule applies, and LacksRate.
+func (t *Task) setProgramRate() error {
+	spec := t.Job.RateOptimizer()
+	switch {
+	case spec == nil && t.Program.HasRateVariable():
+		const text = "missing, but the program has a variable for it (want a number or a schedule)"
+		return t.Job.Blame("program.learning_rate", errors.New(text))
+	case spec == nil:
+		spec, t.LacksRate = optim.NewSGD(1), true
+	case usesEMA(spec):
+		return t.Job.Blame("optimizer.sgd.use_ema", errors.New("has no effect on a program (remove it)"))
+	}
+	t.Optimizer = t.NewOptimizer(spec, nil).ForRun(t.TotalSteps(), t.StepsPerEpoch())
+	return nil
 }
 
 // The names of a program's variables in checkpoints and weights files begin with these.

@@ -44,6 +44,7 @@ type Task struct {
 	Backbone  *backbone.Backbone // the frozen first layers of Model; nil if there are none, or their features can't be cached
 	Trained   *nn.Model          // the part of Model whose parameters are in the training state
 	Optimizer optim.Optimizer    // updates Trained, except for its sparse tables
+	LacksRate bool               // the job has no learning rate, so that of Optimizer means nothing
 
 	TableOptimizers []optim.Optimizer // one for each sparse table of Trained; they differ only in its name and size
 
@@ -354,7 +355,11 @@ func InvalidSample(cause error) error { return SampleError{cause} }
 
 // CheckSample returns a SampleError if a sample or its label is invalid for the model.
 func (t *Task) CheckSample(x, y []float32) error {
-	if err := cmp.Or(t.Model.CheckInput(x), t.Model.CheckTokens(x), t.Model.CheckTarget(y)); err != nil {
+	err := cmp.Or(t.Model.CheckInput(x), t.Model.CheckTokens(x))
+	if err == nil && len(y) > 0 { // arrays may lack targets
+		err = t.Model.CheckTarget(y)
+	}
+	if err != nil {
 		return SampleError{err}
 	}
 	return nil

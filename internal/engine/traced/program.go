@@ -174,5 +174,10 @@ func (p *Program) nameScalars() error {
 	return nil
 }
 
+// HasRateVariable reports whether the program has a variable that Start.Rate may replace.
+func (p *Program) HasRateVariable() bool {
+	return slices.ContainsFunc(p.variables, func(v variable) bool { return v.IsLearningRate })
+}
+
 // GradientLen returns the number of elements in all Windows.
 func (p *Program) GradientLen() int { return p.Windows[len(p.Windows)-1].Hi }

@@ -27,6 +27,19 @@ type Legend struct {
 
 	// Settings replace those of the job that have the same names.
 	Settings map[string]any `json:"settings,omitempty"`
+
+	// Layers replace those of the job. A traced step does not tell the layers of its model.
+	Layers []Layer `json:"layers,omitempty"`
+}
+
+// A Layer is a row of a model's summary, with the fields of observe.Layer.
+type Layer struct {
+	Name       string   `json:"name"`
+	Kind       string   `json:"kind"`
+	Shape      []int    `json:"shape"`
+	Parameters int      `json:"parameters"`
+	Inputs     []string `json:"inputs,omitempty"`
+	Frozen     bool     `json:"frozen,omitempty"`
 }
 
 // A Metric describes a loss or a metric. Its names lack the prefix of validation.
@@ -110,6 +123,19 @@ func (l *Legend) OverSettings(settings map[string]any, given []string) (map[stri
 		return all, nil
 	}
 	return all, slices.Concat(given, slices.Sorted(maps.Keys(l.Settings)))
+}
+
+// WithoutProgram removes a traced step from the settings of a job, and the fields that the step replaces.
+func WithoutProgram(settings map[string]any) map[string]any {
+	if _, isTraced := settings["program.steps"]; !isTraced {
+		return settings
+	}
+	settings = maps.Clone(settings)
+	maps.DeleteFunc(settings, func(name string, _ any) bool {
+		section, _, _ := strings.Cut(name, ".")
+		return name == "program.steps" || slices.Contains([]string{"optimizer", "loss", "clip_norm"}, section)
+	})
+	return settings
 }
 
 // IsElement reports whether a scalar is one element of a log with several values, such as f1_score[3].

@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/observe"
 )
@@ -61,7 +62,7 @@ func Settings(canonical []byte) (map[string]any, error) {
 		addSettings(all, name, value)
 	}
 	delete(all, "pretrained.origin") // it holds whole files
-	return all, nil
+	return legend.WithoutProgram(all), nil
 }
 
 // addSettings adds a value and its nested values.

@@ -83,12 +83,10 @@ func (tr Traced) Write(dir string) (path string, err error) {
 	}
 	text := fmt.Sprintf(`
 name: traced
-definitions: keras
-data: {arrays: {path: training, %s inputs: [{name: x}, {name: label}], targets: [{name: label}]}}
+data: {arrays: {path: training, %s inputs: [{name: x}, {name: label}]}}
 %s
-program: {steps: %s, validation_batch: %d}
+program: {steps: %s, validation_batch: %d, learning_rate: 0.5}
 weights: {from: start.safetensors}
-optimizer: {sgd: {learning_rate: 0.5}}
 batch: {global: %d, microbatch: 3}
 epochs: %d
 checkpoint: {every_steps: 5}
@@ -159,7 +157,7 @@ func (tr Traced) Batches() ([][]byte, error) {
 			}
 		}
 		x, labels := tr.drawSamples(r, label.Samples)
-		all[i], hash = batches.Encode(hash, label, x, labels, labels)
+		all[i], hash = batches.Encode(hash, label, x, labels, nil)
 	}
 	return all, nil
 }
