@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"unsafe"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
@@ -83,7 +84,7 @@ func (l *Label) Check(mostSamples int) error {
 // A Layout describes the samples of a feed.
 type Layout struct {
 	Inputs      []Input
-	Target      int // the number of values in the targets of a sample
+	Target      int // the number of values in the targets of a sample; with 0, a batch has no such column
 	HasWeights  bool
 	MostSamples int  // in a batch
 	Nonfinite   bool // the inputs may be NaN or infinite
@@ -97,7 +98,10 @@ type Input struct {
 
 // columns returns the inputs, the target and the weight, in the order in which a batch stores them.
 func (l *Layout) columns() []Input {
-	all := append(l.Inputs[:len(l.Inputs):len(l.Inputs)], Input{l.Target, 1})
+	all := slices.Clone(l.Inputs)
+	if l.Target > 0 {
+		all = append(all, Input{l.Target, 1})
+	}
 	if l.HasWeights {
 		all = append(all, Input{1, 1})
 	}
@@ -208,8 +212,10 @@ func (b *Batch) decode(data []byte, layout *Layout) (rest []byte, err error) {
 	if hashOf(b.Previous, hashed[:len(hashed)-len(rest)]) != b.Hash {
 		return nil, errors.New("it does not match its hash")
 	}
-	b.inputs, b.target = columns[:len(layout.Inputs)], columns[len(layout.Inputs)]
-	b.nonfinite = layout.Nonfinite
+	b.inputs, b.target, b.nonfinite = columns[:len(layout.Inputs)], column{}, layout.Nonfinite
+	if layout.Target > 0 {
+		b.target = columns[len(layout.Inputs)]
+	}
 	if layout.HasWeights {
 		b.weight = columns[len(columns)-1]
 		return rest, b.checkWeights()

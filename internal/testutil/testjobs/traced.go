@@ -157,7 +157,7 @@ func (tr Traced) Batches() ([][]byte, error) {
 			}
 		}
 		x, labels := tr.drawSamples(r, label.Samples)
-		all[i], hash = batches.Encode(hash, label, x, labels, nil)
+		all[i], hash = batches.Encode(hash, label, x, labels)
 	}
 	return all, nil
 }
