@@ -8,6 +8,8 @@ import pytest
 from common import fit, floats, regression, stack
 from keras import layers, metrics
 
+from dlnode._run import _job_file
+
 pytestmark = pytest.mark.traced  # `legend_of` checks the way of each fit
 
 
@@ -48,7 +50,24 @@ def test_a_metric_has_one_name_however_it_is_spelled_and_trained(tmp_path):
         "precision(0.3)": "higher",
     }
     assert first["set"] == second["set"] != ""
-    assert second["settings"] == {"optimizer": "adam", "optimizer.learning_rate": 0.001}
+    assert second["settings"] == {"optimizer": "adam", "optimizer.learning_rate": 0.001, "loss": "binary_crossentropy"}
+    assert "layers" not in first
+
+
+def test_a_traced_job_has_no_placeholders_and_its_legend_has_the_layers(tmp_path):
+    parts = layers.Dense(2, name="first", trainable=False), layers.Dense(4, name="second"), Sine(name="wave")
+    schedule = keras.optimizers.schedules.CosineDecay(0.01, 10)
+    for name, rate in ("constant", 0.25), ("scheduled", schedule):
+        model = stack((3,), *parts, optimizer=keras.optimizers.Adam(rate), loss="mse")
+        legend = legend_of(tmp_path / name, model, floats(16, 3), floats(16, 4), is_traced=True)
+        job = _job_file.read(tmp_path / name / "fit-1" / "job.yaml")
+        assert "optimizer" not in job and "targets" not in job["data"]["arrays"]
+        assert job["program"].get("learning_rate") == (None if rate is schedule else rate)
+        assert legend["layers"] == [
+            {"name": "first", "kind": "dense", "shape": [2], "parameters": 8, "frozen": True},
+            {"name": "second", "kind": "dense", "shape": [4], "parameters": 12, "frozen": False},
+            {"name": "wave", "kind": "sine", "shape": [4], "parameters": 0, "frozen": False},
+        ]
 
 
 def test_outputs_with_made_up_names_are_told_by_their_positions(tmp_path):

@@ -37,7 +37,7 @@ class Samples:
             largest = max(sum(map(math.prod, _shapes(batch))) for batch in examples)
             self.shapes = [(max(_GROWTH * largest, _LEAST_ROOM),)]
         self.names = [f"x{number}" for number in range(1, len(self.shapes) + 1)]
-        self.targets = ["unused"]  # columns of zeros, since a dataset needs a target
+        self.targets: list[str] = []  # columns of zeros, which only the job of a stored run may ask for
         self.size = sum(map(math.prod, self.shapes))
 
     def _has_the_shapes(self, batch: Batch) -> bool:

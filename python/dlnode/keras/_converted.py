@@ -163,16 +163,15 @@ class Converted(abc.ABC):
 
     def starting_at(self, job: Json, step: int, seed: int | None) -> Json:
         """Return a job with the fields that depend on the optimizer's step and on Keras' seed."""
-        ((kind, section),) = job["optimizer"].items()
         refusals = Refusals()
         with refusals.about("the learning rate"):
-            section = {"learning_rate": self.learning_rate(step), **section}
+            job = self._with_rate(job, step)
         refusals.check()
-        return job | {
-            "seed": job_seed(seed, step),
-            "optimizer": {kind: section},
-            "weights": job["weights"] | {"optimizer_step": step},
-        }
+        return job | {"seed": job_seed(seed, step), "weights": job["weights"] | {"optimizer_step": step}}
+
+    def _with_rate(self, job: Json, start: int) -> Json:
+        ((kind, section),) = job["optimizer"].items()
+        return job | {"optimizer": {kind: {"learning_rate": self.learning_rate(start), **section}}}
 
     def learning_rate(self, start: int) -> float | Json:
         """Return the job's field, if the optimizer begins at a step."""

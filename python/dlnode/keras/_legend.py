@@ -8,6 +8,7 @@ from __future__ import annotations
 import collections
 import contextlib
 import hashlib
+import math
 import re
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
@@ -52,6 +53,9 @@ def write(run: Path, t: Converted, job: Json) -> None:
     if numbers.start:
         settings |= {"initial_epoch": numbers.start, "epochs": numbers.stop}
     legend = {"metrics": metrics, "set": _scored_set(run, t, job), "initial_epoch": numbers.start, "settings": settings}
+    if "program" in job:
+        settings["loss"] = described["loss"].definition
+        legend["layers"] = _layers(t.model)
     replace_file(run / "legend.json", _job_file.encode(legend))
 
 
@@ -128,7 +132,7 @@ def _penalties(model: Any) -> str:
 
 
 def _optimizer_settings(optimizer: Any) -> Json:
-    """Return the settings of a traced step's optimizer, for which the job has only a placeholder."""
+    """Return the settings of a traced step's optimizer, which the job lacks."""
     settings: Json = {"optimizer": type(optimizer).__name__.lower()}
     if _optimizer.has_rate_variable(optimizer):
         settings["optimizer.learning_rate"] = _optimizer.current_rate(optimizer)
@@ -139,6 +143,30 @@ def _optimizer_settings(optimizer: Any) -> Json:
             arguments = changed_arguments(optimizer)
         settings |= {f"optimizer.{name}": value for name, value in arguments.items() if name != "learning_rate"}
     return settings
+
+
+def _layers(model: Any) -> list[Json]:
+    """Return the rows of the model's summary. The model itself has one if it has weights outside its layers."""
+    rows = [(layer, layer.weights) for layer in model.layers if not isinstance(layer, keras.layers.InputLayer)]
+    listed = {id(weight) for _, weights in rows for weight in weights}
+    if own := [weight for weight in model.weights if id(weight) not in listed]:
+        rows.append((model, own))
+    return [
+        {
+            "name": layer.name,
+            "kind": _private.default_name(layer),
+            "shape": _sample_shape(layer),
+            "parameters": sum(math.prod(weight.shape) for weight in weights),
+            "frozen": bool(weights) and not layer.trainable,
+        }
+        for layer, weights in rows
+    ]
+
+
+def _sample_shape(layer: Any) -> list[int]:
+    """Return the shape of a layer's output for one sample, or nothing if it has no single, fixed one."""
+    shape = getattr(getattr(layer, "output", None), "shape", ())[1:]  # only the layers of a graph have an output
+    return [] if None in shape else list(shape)
 
 
 def _scored_set(run: Path, t: Converted, job: Json) -> str:

@@ -81,7 +81,6 @@ class Tracing(Converted):
             is_written = any(entry.is_learning_rate and entry.name in self._changed() for entry in entries)
             require(not (is_written and self.callbacks.sets_rate), "both the step and a callback set it")
         self.add_callback_fields(refusals)
-        self.fields["optimizer"] = {"sgd": {}}  # which only gives the program its learning rate
         refusals.check()
 
     def _require_storable(self) -> None:
@@ -268,7 +267,6 @@ class Tracing(Converted):
         arrays = {
             **paths,
             "inputs": [{"name": name, **(scaling if i < inputs else {})} for i, name in enumerate(self.samples.names)],
-            "targets": [{"name": name} for name in self.samples.targets],
             "allow_nonfinite": self.ALLOWS_NONFINITE,
         }
         program: Json = {"steps": as_text(self._file()).decode()}
@@ -292,10 +290,11 @@ class Tracing(Converted):
         nodes = math.ceil(batch["global"] / microbatch)
         return plan | {"batch": batch | {"microbatch": microbatch}, "nodes": nodes, "limit": limit}
 
-    def learning_rate(self, start: int) -> float | Json:
-        if _optimizer.has_rate_variable(self.model.optimizer):
-            return super().learning_rate(start)
-        return 0.001  # the program computes its rate, and ignores this one
+    def _with_rate(self, job: Json, start: int) -> Json:
+        """A step without a variable for its rate computes that itself."""
+        if not _optimizer.has_rate_variable(self.model.optimizer):
+            return job
+        return job | {"program": job["program"] | {"learning_rate": self.learning_rate(start)}}
 
     # Stored runs
 
