@@ -163,6 +163,26 @@ func TestCopiesOfArraysAreTheSameData(t *testing.T) {
 	}
 }
 
+func TestArraysWithoutTargetsCanBeCopied(t *testing.T) {
+	spec, env := shopArrays(t)
+	spec.Targets = nil
+	d, _ := opened(t, spec, env)
+	if target := d.Info().Target; target != 0 {
+		t.Errorf("the target has %d values, want none", target)
+	}
+	dir := filepath.Join(t.TempDir(), "packed")
+	must(t, Pack(t.Context(), spec, env, dir))
+	peers, err := NewShare(t.Context(), spec, d, nil)
+	must(t, err)
+	for name, env := range map[string]Env{
+		"packed": {Packed: dir},
+		"peers":  {Peers: peers, KeepDir: t.TempDir(), KeepBytes: 1 << 20},
+	} {
+		copied, _ := opened(t, spec, env)
+		sameSamples(t, name, d, copied)
+	}
+}
+
 func TestInputArraysMayBeAllowedValuesThatAreNotFinite(t *testing.T) {
 	otherNaN := math.Float64frombits(0xfff8123400000000)
 	x := npyFile(t, "<f8", "1, 3", []float64{otherNaN, math.Inf(-1), 1})
