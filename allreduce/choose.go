@@ -146,7 +146,7 @@ func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
 	case a != Auto:
 		return a
 	}
-	best := Choose(m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes)
+	best := cheapest(m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes)
 	predict := func(a Algorithm) uint64 { return cost(a, m, elements, r.cfg.World, r.cfg.Zones, r.cfg.SegmentBytes) }
 	if ring := predict(Ring); ring-predict(best) < ring/ringMargin {
 		return Ring
@@ -158,8 +158,8 @@ func (r *Reducer) Choose(a Algorithm, elements int) Algorithm {
 // links, and a smaller gain is within the error of the measurements.
 const ringMargin = 10
 
-// Choose returns the cheapest algorithm.
-func Choose(m Model, elements, world int, zones []int, segmentBytes int) Algorithm {
+// cheapest returns the cheapest algorithm.
+func cheapest(m Model, elements, world int, zones []int, segmentBytes int) Algorithm {
 	best, least := Auto, ^uint64(0)
 	for _, a := range [...]Algorithm{Exchange, Direct, Binomial, Ring, TwoLevel} {
 		tooManyLinks := world > MaxMesh && (a == Exchange || a == Direct)

@@ -69,7 +69,7 @@ func TestChoices(t *testing.T) {
 		{"zones that are as near", unix, unix, 8, zones, 16 << 20, Direct},
 		{"a very slow network, very much", LinkCost{Beta: 4 * time.Second}, LinkCost{}, 16, nil, 38 << 20, Direct},
 	} {
-		if got := Choose(NewModel(c.near, c.far), c.elements, c.world, c.zones, DefaultSegmentBytes); got != c.want {
+		if got := cheapest(NewModel(c.near, c.far), c.elements, c.world, c.zones, DefaultSegmentBytes); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 			for _, a := range Algorithms(c.world, c.zones) {
 				t.Logf("%v: %v", a, time.Duration(cost(a, NewModel(c.near, c.far), c.elements, c.world, c.zones, DefaultSegmentBytes)))
@@ -156,7 +156,7 @@ func TestChooseReturnsAPossibleAlgorithm(t *testing.T) {
 			zones = rapid.SliceOfN(rapid.IntRange(0, 3), size, size).Draw(t, "zones")
 		}
 		m := Model(rapid.Uint64().Draw(t, "model"))
-		a := Choose(m, rapid.IntRange(0, 1<<27).Draw(t, "elements"), size, zones, 8*rapid.IntRange(1, 1<<17).Draw(t, "segment"))
+		a := cheapest(m, rapid.IntRange(0, 1<<27).Draw(t, "elements"), size, zones, 8*rapid.IntRange(1, 1<<17).Draw(t, "segment"))
 		if !slices.Contains(Algorithms(size, zones), a) {
 			t.Fatalf("%v", a)
 		}

@@ -76,7 +76,7 @@
 //	Exchange   1             8 L (N-1)
 //
 // Headers are added to that: N-1 frames in and out of a rank, which a Binomial sends in log N bundles.
-// [Choose] selects the cheapest algorithm from the link costs that the ranks have measured and sent in their headers
+// [Auto] selects the cheapest algorithm from the link costs that the ranks have measured and sent in their headers
 // ([Model]). All ranks have the same measurements, so they make the same choice. Links beyond the ring's may come up late: until all
 // ranks have reported that theirs are up, every op is a Ring. The members of a [Group] can also prefer an algorithm,
 // which travels in the same way: see GroupConfig.Preferred. Without a preference, they leave the Ring only for an

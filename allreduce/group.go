@@ -66,7 +66,7 @@ func NewGroup(cfg GroupConfig, outlet Outlet) *Group {
 	if len(cfg.Names) != c.World || slices.Contains(cfg.Names, "") {
 		panic("allreduce: a group needs a name for each member")
 	}
-	return &Group{cfg: cfg, outlet: outlet, sum: sum, peers: Peers(c.Rank, c.World, c.Zones), up: make([]bool, c.World)}
+	return &Group{cfg: cfg, outlet: outlet, sum: sum, peers: peersOf(c.Rank, c.World, c.Zones), up: make([]bool, c.World)}
 }
 
 // Ended returns how the group ended, if it has.

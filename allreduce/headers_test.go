@@ -78,7 +78,7 @@ func TestMessagesOfARankGrowWithTheLogarithmOfTheWorld(t *testing.T) {
 			if got, want := messagesOf(t, Ring, size), 4+size/ringBundle; got > want {
 				t.Errorf("ring: %d messages, want at most %d", got, want)
 			}
-			if got := len(Peers(0, size, nil)); got > 2*depth {
+			if got := len(peersOf(0, size, nil)); got > 2*depth {
 				t.Errorf("%d links, want at most %d", got, 2*depth)
 			}
 		})

@@ -567,7 +567,7 @@ func TestTheSchedulesOfAllRanksFitTogether(t *testing.T) {
 		links := make([][]int, size)
 		for rank := range all {
 			all[rank] = NewSchedule(a, rank, size, zones)
-			links[rank] = Peers(rank, size, zones)
+			links[rank] = peersOf(rank, size, zones)
 		}
 		tree := func(what string, place func(rank int) Place) {
 			for rank := range size {

@@ -181,8 +181,8 @@ func headOf(zones []int, zone, turn int) int {
 	return members[turn%len(members)]
 }
 
-// Peers lists the ranks that a rank has links to, in order: all that one of Algorithms needs.
-func Peers(rank, world int, zones []int) (peers []int) {
+// peersOf lists the ranks that a rank has links to, in order: all that one of Algorithms needs.
+func peersOf(rank, world int, zones []int) (peers []int) {
 	linked := make([]bool, world)
 	for _, a := range Algorithms(world, zones) {
 		s := NewSchedule(a, rank, world, zones)

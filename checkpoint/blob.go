@@ -20,10 +20,10 @@ const blobMagic = "dlnode\xf5\x01"
 //	magic, 8 bytes │ length of the manifest, 4 bytes LE │ manifest │ job │ data │ meta │ model │ state
 //
 // It panics as Digest does.
-func Marshal(s *Snapshot) []byte { return slices.Concat(MarshalPieces(s)...) }
+func Marshal(s *Snapshot) []byte { return slices.Concat(marshalPieces(s)...) }
 
-// MarshalPieces returns the result of Marshal as a sequence of slices. They share their memory with the snapshot.
-func MarshalPieces(s *Snapshot) [][]byte {
+// marshalPieces returns the result of Marshal as a sequence of slices. They share their memory with the snapshot.
+func marshalPieces(s *Snapshot) [][]byte {
 	manifest := Describe(s).Encode()
 	pieces := [][]byte{binary.LittleEndian.AppendUint32([]byte(blobMagic), uint32(len(manifest))), manifest}
 	for _, p := range parts(s) {
@@ -36,15 +36,15 @@ func MarshalPieces(s *Snapshot) [][]byte {
 // small multiple of the blob's length, and the snapshot shares no memory with the blob.
 func Unmarshal(blob []byte) (*Snapshot, error) {
 	r := bytes.NewReader(blob)
-	s, err := UnmarshalFrom(r, int64(len(blob)))
+	s, err := unmarshalFrom(r, int64(len(blob)))
 	if err == nil && r.Len() > 0 {
 		return nil, fmt.Errorf("checkpoint: unmarshal: %d trailing bytes", r.Len())
 	}
 	return s, err
 }
 
-// UnmarshalFrom is like Unmarshal for a blob of at most limit bytes at the start of r. It never has the blob itself in memory.
-func UnmarshalFrom(r io.Reader, limit int64) (*Snapshot, error) {
+// unmarshalFrom is like Unmarshal for a blob of at most limit bytes at the start of r. It never has the blob itself in memory.
+func unmarshalFrom(r io.Reader, limit int64) (*Snapshot, error) {
 	rest := &io.LimitedReader{R: r, N: limit}
 	m, err := readBlobHead(rest)
 	if err != nil {

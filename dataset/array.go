@@ -11,9 +11,6 @@ import (
 // the normalization of their features and targets. Its method Encode normalizes a sample, and checks its values.
 type Array = tabular.Array
 
-// ArrayFeature holds the normalization and the range of one feature of an [Array].
-type ArrayFeature = tabular.Feature
-
 // TakesNumbers reports whether the raw input is an array of numbers, and not an image, a text or a row. p may be nil.
 func (p *Preprocess) TakesNumbers() bool { return p == nil || p.Array != nil && p.Image == nil }
 

@@ -22,17 +22,11 @@ type Entry struct {
 	Name       string
 	Title      string // one-line description
 	ClassNames []string
-	Files      []File
-	Module     Module   // Go module that contains the files; the zero value means none
-	Mirrors    []string // base URLs of the files
-	Own        bool     // the dataset is a single archive, and Adopt accepts any archive with the same folders
+	Files      []download.File
+	Module     download.Module // Go module that contains the files; the zero value means none
+	Mirrors    []string        // base URLs of the files
+	Own        bool            // the dataset is a single archive, and Adopt accepts any archive with the same folders
 }
-
-// File is one file of an Entry: its Name, its Size in bytes, and its SHA256 checksum in lower-case hex.
-type File = download.File
-
-// Module is a Version of the Go module at Path that contains the files of a dataset in its slash-separated directory Dir.
-type Module = download.Module
 
 // Bytes returns the total size of the files.
 func (e Entry) Bytes() int64 {
@@ -47,9 +41,9 @@ func (e Entry) Bytes() int64 {
 func (e Entry) Cached(cacheDir string) bool {
 	files := e.Files
 	if own, ok := e.Adopted(cacheDir); ok {
-		files = []File{own}
+		files = []download.File{own}
 	}
-	return !slices.ContainsFunc(files, func(f File) bool { return download.Verify(f, filepath.Join(cacheDir, e.Name, f.Name)) != nil })
+	return !slices.ContainsFunc(files, func(f download.File) bool { return download.Verify(f, filepath.Join(cacheDir, e.Name, f.Name)) != nil })
 }
 
 // List returns the built-in datasets.
@@ -77,22 +71,6 @@ func Get(ctx context.Context, name string, env Env) (dir string, err error) {
 	return dir, nil
 }
 
-// Prepare downloads and decodes a dataset into the cache, so that processes that later open it concurrently do not repeat the
-// work. It does nothing for kinds that are not cached.
-func Prepare(ctx context.Context, spec Spec, env Env) error {
-	if descriptorOf(spec).uncached {
-		if _, lookupErr := lookup(spec.Kind()); lookupErr != nil {
-			return nil
-		}
-		if env.Packed == "" && env.Peers == nil {
-			_, err := Get(ctx, spec.Kind(), env)
-			return err
-		}
-	}
-	train, test, err := Open(ctx, spec, env)
-	return errors.Join(err, Close(train, test))
-}
-
 // lookup returns the built-in dataset with the given name.
 func lookup(name string) (Entry, error) {
 	known := mapped(List(), func(e Entry) string { return e.Name })
@@ -108,17 +86,17 @@ func (e Entry) get(ctx context.Context, env Env) (dir string, err error) {
 }
 
 // download puts files into the entry's cache directory and returns it. They are copied from the local path from, if that is set.
-func (e Entry) download(ctx context.Context, env Env, from string, files ...File) (dir string, err error) {
+func (e Entry) download(ctx context.Context, env Env, from string, files ...download.File) (dir string, err error) {
 	cache, err := env.cache()
 	if err != nil {
 		return "", err
 	}
 	c := download.Config{Dir: filepath.Join(cache, e.Name), From: from, Module: e.Module, Mirrors: e.Mirrors, Offline: env.Offline, Log: env.log()}
-	c.Private = slices.ContainsFunc(files, func(f File) bool { return !slices.Contains(e.Files, f) }) // the user's own
+	c.Private = slices.ContainsFunc(files, func(f download.File) bool { return !slices.Contains(e.Files, f) }) // the user's own
 	if env.Mirrors != nil {
 		c.Mirrors = env.Mirrors
 	}
-	c.Progress = func(source string, f File, done int64) {
+	c.Progress = func(source string, f download.File, done int64) {
 		env.report(Progress{Doing: "fetching", Source: source, File: f.Name, Done: done, Total: f.Size})
 	}
 	return c.Dir, download.Files(ctx, c, files)
@@ -156,7 +134,7 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 	}
 	if info.IsDir() || !e.Own {
 		wanted := e.Files // a single file is identified by its size; without a match, the error lists what is missing
-		if i := slices.IndexFunc(wanted, func(f File) bool { return f.Size == info.Size() }); i >= 0 && !info.IsDir() {
+		if i := slices.IndexFunc(wanted, func(f download.File) bool { return f.Size == info.Size() }); i >= 0 && !info.IsDir() {
 			wanted = wanted[i : i+1]
 		}
 		return e.download(ctx, env, from, wanted...)
@@ -165,7 +143,7 @@ func (e Entry) adopt(ctx context.Context, from string, env Env) (dir string, err
 	if err != nil {
 		return "", err
 	}
-	own := File{Name: "own-" + filepath.Base(from), Size: info.Size(), SHA256: hex.EncodeToString(sum[:])}
+	own := download.File{Name: "own-" + filepath.Base(from), Size: info.Size(), SHA256: hex.EncodeToString(sum[:])}
 	if own.SHA256 == e.Files[0].SHA256 { // the published archive
 		if dir, err = e.download(ctx, env, from, e.Files...); dir == "" {
 			return "", err
@@ -201,16 +179,16 @@ func (e Entry) checkArchive(ctx context.Context, env Env, path string) (sum [sha
 }
 
 // Adopted returns the archive that [Adopt] imported into the cache in place of the published one, if any.
-func (e Entry) Adopted(cacheDir string) (f File, there bool) {
+func (e Entry) Adopted(cacheDir string) (f download.File, there bool) {
 	f, there, _ = e.own(cacheDir) // an invalid description counts as none
 	return f, there
 }
 
 // own is Adopted, but reports an invalid description as an error.
-func (e Entry) own(cache string) (f File, there bool, err error) {
+func (e Entry) own(cache string) (f download.File, there bool, err error) {
 	path := filepath.Join(cache, e.Name, ownName)
-	if f, err = files.ReadJSON[File](path); errors.Is(err, fs.ErrNotExist) || !e.Own {
-		return File{}, false, nil
+	if f, err = files.ReadJSON[download.File](path); errors.Is(err, fs.ErrNotExist) || !e.Own {
+		return download.File{}, false, nil
 	}
 	valid := f.Name != "" && filepath.Base(f.Name) == f.Name && len(f.SHA256) == 2*sha256.Size && f.Size >= 0
 	if err == nil && !valid {

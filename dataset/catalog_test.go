@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/dlnode/dlnode/internal/data/download"
 )
 
 func TestGetDownloadsMissingFiles(t *testing.T) {
@@ -23,7 +25,7 @@ func TestGetDownloadsMissingFiles(t *testing.T) {
 	e := Entry{Name: "toy", Mirrors: []string{"unused:"}}
 	for _, name := range []string{"big.gz", "small.gz"} {
 		sum := sha256.Sum256(content[name])
-		e.Files = append(e.Files, File{Name: name, Size: int64(len(content[name])), SHA256: hex.EncodeToString(sum[:])})
+		e.Files = append(e.Files, download.File{Name: name, Size: int64(len(content[name])), SHA256: hex.EncodeToString(sum[:])})
 	}
 	var requests atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -69,7 +71,7 @@ func TestEveryDatasetCanComeFromTheUsersFiles(t *testing.T) {
 		for i := range e.Files { // stand-ins for what was published
 			b := []byte(fmt.Sprintf("%s of %s, file %d", e.Files[i].Name, e.Name, i))
 			sum := sha256.Sum256(b)
-			e.Files[i] = File{Name: e.Files[i].Name, Size: int64(len(b)), SHA256: hex.EncodeToString(sum[:])}
+			e.Files[i] = download.File{Name: e.Files[i].Name, Size: int64(len(b)), SHA256: hex.EncodeToString(sum[:])}
 			have[e.Files[i].Name] = b
 		}
 		dir, env := writeTree(t, have), Env{CacheDir: t.TempDir(), Offline: true}

@@ -3,7 +3,6 @@ package dataset
 import (
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -15,19 +14,6 @@ type Columns = tabular.Transform
 
 // Column is the preprocessing of one feature or target: the categories of a categorical column, or the center and scale of a numeric one.
 type Column = tabular.Column
-
-// PictureColumn is the preprocessing of a table column that contains image paths.
-type PictureColumn = tabular.PictureColumn
-
-// IDColumn is the preprocessing of a table column whose values are hashed to the rows of an embedding.
-type IDColumn = tabular.IDColumn
-
-// Cell is a field of a table row, reconstructed from the model's input.
-type Cell = tabular.Cell
-
-// ColumnNamed returns the index of a column in a header, or -1. Without an exact match, case and whitespace are ignored, provided that
-// the match is unique.
-func ColumnNamed(header []string, name string) int { return match.Column(header, name) }
 
 // tableInputs returns the shape of x and its parts. Without images, texts and IDs, x is a single input.
 func tableInputs(c *Columns) (shape []int, parts []Part) {
@@ -63,7 +49,7 @@ func (i Info) ContinuousFeatures() []int {
 }
 
 func pictureNames(c *Columns) []string {
-	return mapped(c.Pictures, func(p PictureColumn) string { return p.Name })
+	return mapped(c.Pictures, func(p tabular.PictureColumn) string { return p.Name })
 }
 
 // mapped applies f to each element. It returns nil for an empty slice.

@@ -21,16 +21,15 @@ type IDList struct {
 	Bins int `yaml:"bins" json:"bins"`
 }
 
-// IDListColumn is the preprocessing of an [IDList].
-type IDListColumn = tabular.IDListColumn
-
 func (l IDList) name() string { return l.Column }
 
-func (l IDList) unfitted() IDListColumn {
-	return IDListColumn{Name: l.Column, MaxLen: l.MaxLen, Bins: l.Bins}
+func (l IDList) unfitted() tabular.IDListColumn {
+	return tabular.IDListColumn{Name: l.Column, MaxLen: l.MaxLen, Bins: l.Bins}
 }
 
-func listOf(c IDListColumn) IDList { return IDList{Column: c.Name, MaxLen: c.MaxLen, Bins: c.Bins} }
+func listOf(c tabular.IDListColumn) IDList {
+	return IDList{Column: c.Name, MaxLen: c.MaxLen, Bins: c.Bins}
+}
 
 // fields returns the list for a first job.
 func (l IDList) fields() trait.Fields {

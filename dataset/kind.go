@@ -52,7 +52,6 @@ type descriptor struct {
 	// followsLoss reports whether the job's loss decides if a target is a number or a class.
 	followsLoss func(numerics int) bool
 	mayHoldOut  bool    // see MayHoldOut
-	uncached    bool    // open writes nothing to the cache of decoded data
 	blank       Dataset // see Blank
 
 	// A kind that calls decodeRecords has either rows, or folder and files. other is nil unless the rows are read for an evaluation.

@@ -63,7 +63,6 @@ func (a *Arrays) descriptor() descriptor {
 		Description: Description{Path: a.Path},
 		open:        a.open,
 		mayHoldOut:  true,
-		uncached:    true,
 		forPath:     a.forPath,
 		openFor:     a.openFor,
 	}

@@ -77,7 +77,7 @@ func (d *arraySamples) readTarget(i int, y []float32) error {
 	return err
 }
 
-// Prefetch implements [Prefetcher].
+// Prefetch implements prefetcher.
 func (d *arraySamples) Prefetch(i int) {
 	split, row := d.locate(i)
 	for k := range d.columns {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/data/archive"
+	"github.com/dlnode/dlnode/internal/data/download"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -52,7 +53,7 @@ func cifar10() Entry {
 		Name:       "cifar10",
 		Title:      "small photos, 50,000 + 10,000 color images of 32×32, 10 classes",
 		ClassNames: []string{"airplane", "automobile", "bird", "cat", "deer", "dog", "frog", "horse", "ship", "truck"},
-		Files: []File{
+		Files: []download.File{
 			{Name: "cifar-10-binary.tar.gz", Size: 170052171, SHA256: "c4a38c50a1bc5f3a1c5537f2155ab9d68f9f25eb1ed8d9ddda3db29a59bca1dd"},
 		},
 		Mirrors: []string{"https://www.cs.toronto.edu/~kriz/"},
@@ -63,7 +64,7 @@ func cifar100() Entry {
 	return Entry{
 		Name:  "cifar100",
 		Title: "small photos, 50,000 + 10,000 color images of 32×32, 100 classes",
-		Files: []File{
+		Files: []download.File{
 			{Name: "cifar-100-binary.tar.gz", Size: 168513733, SHA256: "58a81ae192c23a4be8b1804d68e518ed807d710a4eb253b1f2a199162a40d8ec"},
 		},
 		Mirrors: []string{"https://www.cs.toronto.edu/~kriz/"},

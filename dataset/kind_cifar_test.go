@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/data/archive"
+	"github.com/dlnode/dlnode/internal/data/download"
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
@@ -140,15 +141,15 @@ func TestOtherArchivesAreNotCIFAR(t *testing.T) {
 		}
 	}
 	// One of the right length.
-	big := File{Name: "cifar-10-binary.tar.gz", Size: int64(len(mine)), SHA256: strings.Repeat("0", 64)}
-	e := Entry{Name: "cifar10", Files: []File{big}}
+	big := download.File{Name: "cifar-10-binary.tar.gz", Size: int64(len(mine)), SHA256: strings.Repeat("0", 64)}
+	e := Entry{Name: "cifar10", Files: []download.File{big}}
 	sum := sha256.Sum256(mine)
 	if _, err := e.adopt(t.Context(), dir, Env{CacheDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "SHA-256 is "+hex.EncodeToString(sum[:])+", want 0000") {
 		t.Errorf("got %v", err)
 	}
 	// And what has the digest is taken, from a file of any name or a directory.
 	big.SHA256 = hex.EncodeToString(sum[:])
-	e.Files = []File{big}
+	e.Files = []download.File{big}
 	other := filepath.Join(writeTree(t, map[string][]byte{"download (1).gz": mine}), "download (1).gz")
 	for _, from := range []string{dir, other} {
 		cache := t.TempDir()

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/data/tokenizer"
 	"github.com/dlnode/dlnode/internal/data/trait"
+	"github.com/dlnode/dlnode/internal/format/charset"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -205,12 +206,12 @@ func (c *Corpus) decode(ctx context.Context, env Env, spec Spec, model *Windows)
 		err := documents.With(ctx, w, f, func(key string) error {
 			return c.write(ctx, w, f, &Windows{Length: c.SequenceLength, EndToken: c.EndToken, Model: model.Model, TextKey: key})
 		})
-		if errors.Is(err, ErrEncoding) { // the error counts chunks, not files
+		if errors.Is(err, charset.ErrUnknown) { // the error counts chunks, not files
 			path := c.Path
 			if c.Test != "" {
 				path += " or " + c.Test
 			}
-			err = fmt.Errorf("%s: not UTF-8, and %w", path, ErrEncoding)
+			err = fmt.Errorf("%s: not UTF-8, and %w", path, charset.ErrUnknown)
 		}
 		return err
 	})

@@ -29,7 +29,7 @@ type Files struct {
 // Kind returns "idx".
 func (f *Files) Kind() string { return "idx" }
 
-func (f *Files) descriptor() descriptor { return descriptor{open: f.open, uncached: true} }
+func (f *Files) descriptor() descriptor { return descriptor{open: f.open} }
 
 // Validate implements [Spec].
 func (f *Files) Validate() error {

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/picture"
@@ -200,25 +199,13 @@ func (f *ImageFolder) fill(ctx context.Context, w *setWriter, r *source.Records)
 
 // PredictionFile classifies a file in a directory of inputs for an image model. image reports whether it is an image to run
 // inference on. For an image in an unsupported format, what describes the problem; for any other file it is empty. head holds the
-// first [PictureHead] bytes of the file, or all of a shorter one.
+// first picture.HeadBytes bytes of the file, or all of a shorter one.
 func (m *Preprocessing) PredictionFile(name string, head []byte) (image bool, what string) {
 	if m.imageSteps().Numerics == 0 {
 		return slices.Contains(folder.Images.Extensions2, strings.ToLower(path.Ext(name))), ""
 	}
 	l := folder.ClassifyImage(name, head)
 	return l.Sample, l.What
-}
-
-// PictureHead is the number of bytes needed to detect the format of an image.
-const PictureHead = picture.HeadBytes
-
-// IsPicture reports whether a file starts like an image, in a supported format or not.
-func IsPicture(head []byte) bool { return picture.Look("", head).Name != "" }
-
-// Ignored reports whether a file is skipped because it is hidden or is a system file, such as a thumbnail cache. Numerics version
-// 2 skips only hidden files.
-func Ignored(name string, version int) bool {
-	return strings.HasPrefix(name, ".") || !numerics.PlainFolders.In(version) && archive.LeftBehind(name)
 }
 
 // WithImageSteps returns a copy of a spec that resizes images as a pretrained model expects. It fails if the spec reads no image files,

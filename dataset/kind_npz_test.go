@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
 // integerArrays writes the int32 arrays x, with rows of some width, and y.
@@ -51,7 +53,7 @@ func TestArraysAreDescribedSinceNumerics9(t *testing.T) {
 	spec := integerArrays(t, 2, []int32{10, 250, 0, 0, -5, 100}, []int32{0, 1, 1})
 	spec.Classes = 2
 	now, _ := openArrays(t, spec, Env{})
-	want := &Array{Features: []ArrayFeature{{Scale: 1, Low: -5, High: 250}}, LeastPeak: 100, Classes: 2}
+	want := &Array{Features: []tabular.Feature{{Scale: 1, Low: -5, High: 250}}, LeastPeak: 100, Classes: 2}
 	stored, err := DecodePreprocessing(PreprocessingOf(now.Info()).Encode())
 	if err != nil || !reflect.DeepEqual(stored.Preprocess.Array, want) || !slices.Equal(stored.Input, []int{2}) {
 		t.Fatalf("got %s, %v", stored.Encode(), err)

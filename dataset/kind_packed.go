@@ -31,7 +31,7 @@ type Packed struct {
 func (*Packed) Kind() string { return "packed" }
 
 func (p *Packed) descriptor() descriptor {
-	return descriptor{Description: Description{Path: p.Path}, open: p.open, mayHoldOut: true, uncached: true}
+	return descriptor{Description: Description{Path: p.Path}, open: p.open, mayHoldOut: true}
 }
 
 // Validate implements [Spec].

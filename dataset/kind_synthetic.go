@@ -33,7 +33,7 @@ const (
 // Kind returns "synthetic".
 func (s *Synthetic) Kind() string { return "synthetic" }
 
-func (s *Synthetic) descriptor() descriptor { return descriptor{open: s.open, uncached: true} }
+func (s *Synthetic) descriptor() descriptor { return descriptor{open: s.open} }
 
 // Validate implements [Spec].
 func (s *Synthetic) Validate() error {

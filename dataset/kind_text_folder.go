@@ -1,17 +1,12 @@
 package dataset
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
 
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
-	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -120,7 +115,7 @@ func (f *TextFolder) fill(ctx context.Context, w *setWriter, r *source.Records) 
 		if usual, err = f.usualEncoding(ctx, w, r); err != nil {
 			return err
 		}
-		decode = func(file []byte) (string, error) { return DecodeText(file, usual) }
+		decode = func(file []byte) (string, error) { return source.DecodeText(file, usual) }
 	}
 	if err := arrangeFiles(ctx, r, decode); err != nil {
 		return err
@@ -153,42 +148,4 @@ func (f *TextFolder) usualEncoding(ctx context.Context, w *setWriter, r *source.
 		w.Note("texts that are not in UTF-8: %s (set encoding to override)", list)
 	}
 	return usual, err
-}
-
-// ErrEncoding is returned when the character encoding of a text or table cannot be detected.
-var ErrEncoding = charset.ErrUnknown
-
-// DecodeText converts the contents of a text file to UTF-8 with \n line endings. usual is the encoding to assume if the file is not
-// Unicode; if it is empty, the encoding is detected.
-func DecodeText(file []byte, usual string) (string, error) { return source.DecodeText(file, usual) }
-
-// UnicodeText converts a UTF-16 or UTF-32 stream to UTF-8, and returns any other stream unchanged. A stream that needs conversion is
-// read into memory, and must not be longer than limit bytes.
-func UnicodeText(b *bufio.Reader, limit int64) (*bufio.Reader, error) {
-	name, err := source.Wide(b)
-	if err != nil {
-		return nil, err
-	}
-	if name == "" {
-		return b, nil
-	}
-	whole, err := buffer.AppendAll(nil, io.LimitReader(b, limit+1))
-	if err == nil && int64(len(whole)) > limit {
-		err = fmt.Errorf("the text is encoded in %s and exceeds %d bytes (convert it to UTF-8)", name, limit)
-	}
-	if err == nil {
-		err = buffer.Check(int64(len(whole)))
-	}
-	if err != nil {
-		return nil, err
-	}
-	plain, _, err := charset.Decode(whole, name)
-	return bufio.NewReader(bytes.NewReader(plain)), err
-}
-
-// EachLine calls use for each line of the given texts, including its line ending. As in a [Corpus], a path is a file, a directory,
-// an archive or a glob pattern. encoding applies to the texts that are not Unicode; if it is empty, it is detected from all of
-// them. EachLine returns the encoding used, or "" if none was given or needed. It may unpack an archive into the directory tmp.
-func EachLine(ctx context.Context, paths []string, encoding, tmp string, use func(line string)) (usual string, err error) {
-	return source.EachLine(ctx, paths, encoding, tmp, use)
 }

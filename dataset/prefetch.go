@@ -2,31 +2,31 @@ package dataset
 
 import "github.com/dlnode/dlnode/internal/compute/pages"
 
-// Prefetcher is a dataset that can load samples before they are read.
-type Prefetcher interface {
+// prefetcher is a dataset that can load samples before they are read.
+type prefetcher interface {
 	Dataset
 	// Prefetch starts loading sample i and returns immediately.
 	Prefetch(i int)
 }
 
-// Prefetch starts loading the given samples, if d is a [Prefetcher]. They are held only in the operating system's page cache, so
+// Prefetch starts loading the given samples, if d is a prefetcher. They are held only in the operating system's page cache, so
 // the caller must limit their number.
 func Prefetch(d Dataset, which []int) {
-	if p, ok := d.(Prefetcher); ok {
+	if p, ok := d.(prefetcher); ok {
 		for _, i := range which {
 			p.Prefetch(i)
 		}
 	}
 }
 
-// Prefetch implements Prefetcher.
+// Prefetch implements prefetcher.
 func (v *view) Prefetch(i int) {
-	if p, ok := v.base.(Prefetcher); ok {
+	if p, ok := v.base.(prefetcher); ok {
 		p.Prefetch(v.lo + i)
 	}
 }
 
-// Prefetch implements Prefetcher.
+// Prefetch implements prefetcher.
 func (d *packed) Prefetch(i int) {
 	if d.Text != nil { // some epochs start slightly earlier
 		i = d.Text.begin(i, d.width) / recordTokens

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/picture"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -135,7 +136,7 @@ func (m *Preprocessing) imageSteps() *picture.Steps {
 }
 
 // tableImages returns the image columns of a table.
-func (m *Preprocessing) tableImages() []PictureColumn {
+func (m *Preprocessing) tableImages() []tabular.PictureColumn {
 	if m == nil || m.Preprocess == nil || m.Preprocess.Table == nil {
 		return nil
 	}
@@ -261,7 +262,7 @@ func (p *Preprocess) decode(file []byte) (string, error) {
 	if p.Text.Unicode == "" {
 		return text.Clean(file) // numerics version 2
 	}
-	return DecodeText(file, p.Encoding)
+	return source.DecodeText(file, p.Encoding)
 }
 
 // ready validates decoded steps and returns the length of x.

@@ -2,11 +2,13 @@ package dataset
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
@@ -92,7 +94,7 @@ func FuzzReadRows(f *testing.F) {
 		f.Add([]byte(text), true, false)
 	}
 	fuzz.Run(f, func(t *testing.T, b []byte, tab, named bool) {
-		rows, err := ReadRows(bytes.NewReader(b), tab, named)
+		rows, err := readRows(bytes.NewReader(b), tab, named)
 		if err != nil {
 			return
 		}
@@ -105,9 +107,19 @@ func FuzzReadRows(f *testing.F) {
 				t.Fatalf("%d rows in %d bytes", n, len(b))
 			case err == nil && len(fields) != len(rows.Header):
 				t.Fatalf("row %d has %q, the header %q", n, fields, rows.Header)
-			case err != nil && !errors.As(err, new(*BrokenRow)):
+			case err != nil && !errors.As(err, new(*brokenRow)):
 				t.Fatal(err)
 			}
 		}
 	})
+}
+
+// readRows starts reading a table by the rules of numerics version 2. Fields are separated by tabs if tab is set, and otherwise by
+// commas. If named is set, the first row is the header; otherwise the columns are named 1, 2, 3, …
+func readRows(in io.Reader, tab, named bool) (*Rows, error) {
+	t := &Table{Delimiter: "comma", Header: named}
+	if tab {
+		t.Delimiter = "tab"
+	}
+	return t.Rows(context.Background(), in, numerics.Oldest)
 }

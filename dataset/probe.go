@@ -140,7 +140,7 @@ func (p *probe) listFolder(ctx context.Context) error {
 		default:
 			p.texts = new(guess.Texts(len(texts), func(i int) string {
 				file, _ := files.Read(texts[i], folder.Texts.MaxBytes) // errors are reported when the data is loaded
-				decoded, _ := DecodeText(file, cmp.Or(p.Encoding, "windows-1252"))
+				decoded, _ := source.DecodeText(file, cmp.Or(p.Encoding, "windows-1252"))
 				return decoded
 			}))
 		}

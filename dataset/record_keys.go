@@ -65,15 +65,11 @@ func (m *manifest) readKeys(ctx context.Context) ([]byte, error) {
 	return content, files.Replace(path, content)
 }
 
-// RecordKeys identifies the samples of a dataset by the records that they were read from. Keys holds a digest for each sample, which
-// stays the same when other records or the labels are edited. Digests can be compared only if their Scheme is equal.
-type RecordKeys = record.List
-
 // KeysOf returns the keys of a training set, a test set, or a part of one.
 //
 // Tables, chats, folders and arrays have records. The keys of other data, such as the windows of a corpus, are only the sample IDs, so their
 // scheme includes the fingerprint of all samples.
-func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
+func KeysOf(ctx context.Context, d Dataset) (record.List, error) {
 	if t := inPlaceBelow(d); t != nil {
 		return t.samplesOf(d).Keys(), nil
 	}
@@ -84,11 +80,11 @@ func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
 		for i := range keys {
 			keys[i] = first + record.Key(d.ID(i))
 		}
-		return RecordKeys{Scheme: record.Scheme(fmt.Sprintf("%s: %x", d.Info().Name, all[:8])), Keys: keys}, nil
+		return record.List{Scheme: record.Scheme(fmt.Sprintf("%s: %x", d.Info().Name, all[:8])), Keys: keys}, nil
 	}
 	content, err := p.set.readKeys(ctx)
 	if err != nil {
-		return RecordKeys{}, err
+		return record.List{}, err
 	}
 	list, err := record.Decode(content, p.set.Keys.Layout)
 	if err == nil {
@@ -96,7 +92,7 @@ func KeysOf(ctx context.Context, d Dataset) (RecordKeys, error) {
 		list, err = record.Select(list, d.Len(), d.ID)
 	}
 	if err != nil {
-		return RecordKeys{}, fmt.Errorf("%s: %w", keysName, err)
+		return record.List{}, fmt.Errorf("%s: %w", keysName, err)
 	}
 	return list, nil
 }

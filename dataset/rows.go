@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 	reader "github.com/dlnode/dlnode/internal/data/table"
 	"github.com/dlnode/dlnode/internal/data/tabular"
@@ -32,27 +33,17 @@ type Rows struct {
 	texts     []string
 }
 
-// BrokenRow is the error for a single invalid row. Reading can continue after it.
-type BrokenRow struct {
+// brokenRow is the error for a single invalid row. Reading can continue after it.
+type brokenRow struct {
 	Line int
 	Err  error
 }
 
 // Error returns the line and the cause.
-func (e *BrokenRow) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
+func (e *brokenRow) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
 
 // Unwrap returns the cause.
-func (e *BrokenRow) Unwrap() error { return e.Err }
-
-// ReadRows starts reading a table by the rules of numerics version 2. Fields are separated by tabs if tab is set, and otherwise by
-// commas. If named is set, the first row is the header; otherwise the columns are named 1, 2, 3, …
-func ReadRows(in io.Reader, tab, named bool) (*Rows, error) {
-	t := &Table{Delimiter: "comma", Header: named}
-	if tab {
-		t.Delimiter = "tab"
-	}
-	return t.Rows(context.Background(), in, numerics.Oldest)
-}
+func (e *brokenRow) Unwrap() error { return e.Err }
 
 // DelimiterOfTSV returns the delimiter setting for a .tsv input file under a numerics version. Newer versions detect the
 // delimiter, since not every .tsv file uses tabs.
@@ -76,7 +67,7 @@ func (t *TextCSV) IsIn(ctx context.Context, path string, version int) bool {
 		return false
 	}
 	columns := open.Columns()
-	if err := open.Close(); err == nil && len(columns) > 1 && ColumnNamed(columns, t.Text) >= 0 {
+	if err := open.Close(); err == nil && len(columns) > 1 && match.Column(columns, t.Text) >= 0 {
 		return true
 	}
 	first := strings.Fields(open.FirstLine()) // a table aligned with spaces
@@ -129,7 +120,7 @@ func (r *Rows) FindPictures(m *Preprocessing, dirs ...string) {
 	if len(images) == 0 || r.t.Len() == 0 {
 		return
 	}
-	t, at := tabular.Table{Records: source.Of(r.t)}, ColumnNamed(r.Header, images[0].Name) // a missing column is reported when the rows are read
+	t, at := tabular.Table{Records: source.Of(r.t)}, match.Column(r.Header, images[0].Name) // a missing column is reported when the rows are read
 	r.Directory = dirs[max(0, slices.IndexFunc(dirs, func(dir string) bool { return at >= 0 && t.HasImage(dir, 0, at) }))]
 }
 
@@ -137,7 +128,7 @@ func (r *Rows) FindPictures(m *Preprocessing, dirs ...string) {
 func (r *Rows) Notes() []Note { return slices.Clip(r.notes) }
 
 // Next returns the fields of the next row, one per column, and the line on which the row starts. The slice is valid until the
-// next call. The error is io.EOF after the last row and a [*BrokenRow] for an invalid row. Any other error ends the table.
+// next call. The error is io.EOF after the last row and a *brokenRow for an invalid row. Any other error ends the table.
 func (r *Rows) Next() (fields []string, line int, err error) {
 	for r.at == r.t.Len() && len(r.broken) == 0 {
 		if err := r.advance(); err != nil {
@@ -147,7 +138,7 @@ func (r *Rows) Next() (fields []string, line int, err error) {
 	if len(r.broken) > 0 && (r.at == r.t.Len() || r.broken[0].Number < r.t.Number(r.at)) {
 		b := r.broken[0]
 		r.broken = r.broken[1:]
-		return nil, b.Line, &BrokenRow{b.Line, b.Err}
+		return nil, b.Line, &brokenRow{b.Line, b.Err}
 	}
 	r.last = r.t.Line(r.at)
 	if r.fields, err = r.t.Row(r.at, r.fields); err != nil {

@@ -22,7 +22,7 @@ func TestTheIDsOfSamplesAreReadFromTheirRows(t *testing.T) {
 		x, y := make([]float32, info.InputLen()), make([]float32, info.Target)
 		cell := func(column string, ids []string) string {
 			cells := tabular.CellsWithIDs(info.Preprocess.Table, x, ids)
-			return cells[slices.IndexFunc(cells, func(c Cell) bool { return c.Column == column })].Value
+			return cells[slices.IndexFunc(cells, func(c tabular.Cell) bool { return c.Column == column })].Value
 		}
 		for k, i := range samples {
 			_, err := d.Read(i, x, y)

@@ -161,7 +161,7 @@ func TestRowsReportEveryInvalidRowWithItsLine(t *testing.T) {
 	}
 	for want := 2; want <= valid+invalid+2; want++ {
 		_, line, err := rows.Next()
-		if broken := want > valid+1 && want <= valid+invalid+1; line != want || errors.As(err, new(*BrokenRow)) != broken {
+		if broken := want > valid+1 && want <= valid+invalid+1; line != want || errors.As(err, new(*brokenRow)) != broken {
 			t.Fatalf("line %d, want %d: %v", line, want, err)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/picture"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/testutil/transcript"
 )
 
@@ -112,7 +113,7 @@ func (s *script) execute(c transcript.Command) error {
 		stored(s, s.train).Restore(y)
 		s.printf("%v", y)
 	case "read-rows": // TEXT header|none: by the rules of numerics version 2
-		rows, err := ReadRows(strings.NewReader(c.Args[0]), false, c.Args[1] == "header")
+		rows, err := readRows(strings.NewReader(c.Args[0]), false, c.Args[1] == "header")
 		if err != nil {
 			return err
 		}
@@ -123,7 +124,7 @@ func (s *script) execute(c transcript.Command) error {
 			s.printf("%s: %v %v", name, newTextCSV().IsIn(s.Context(), s.at(name), numerics.Newest), newTextCSV().IsIn(s.Context(), s.at(name), numerics.V2))
 		}
 	case "decode-text": // CONTENT ENCODING
-		text, err := DecodeText([]byte(c.Args[0]), c.Args[1])
+		text, err := source.DecodeText([]byte(c.Args[0]), c.Args[1])
 		if err == nil {
 			s.printf("%q", text)
 		}
@@ -408,7 +409,7 @@ func (s *script) eachRow(rows *Rows, use func(fields []string)) error {
 		case err == nil:
 			fmt.Fprintf(&s.out, "line %d: ", line)
 			use(fields)
-		case errors.As(err, new(*BrokenRow)):
+		case errors.As(err, new(*brokenRow)):
 			s.printf("%v", err)
 		case err == io.EOF:
 			return rows.Close()

@@ -45,7 +45,7 @@ func anyJob(t *rapid.T) *Job {
 		&sgd_{rapid.Bool().Draw(t, "nesterov")}, &adam_{anySchedule(t), positive(t)},
 	}).Draw(t, "optimizer")
 	j.ClipNorm = positive(t)
-	j.Batch.Global = rapid.IntRange(1, MaxGlobalBatch).Draw(t, "global")
+	j.Batch.Global = rapid.IntRange(1, maxGlobalBatch).Draw(t, "global")
 	j.Batch.Microbatch = rapid.IntRange(1, j.Batch.Global).Draw(t, "microbatch")
 	j.Epochs = rapid.IntRange(1, 1<<40).Draw(t, "epochs")
 	j.OnNonfinite = rapid.SampledFrom([]string{"stop", "skip"}).Draw(t, "on_nonfinite")

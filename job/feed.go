@@ -26,7 +26,7 @@ func (c *checker) feed(j *Job) {
 	}
 	c.check("feed",
 		field.Check(f.Training || f.Validation, "training", false, "true, unless validation is"),
-		field.Between("largest_batch", f.LargestBatch, min(j.Batch.Global, MaxGlobalBatch), MaxGlobalBatch))
+		field.Between("largest_batch", f.LargestBatch, min(j.Batch.Global, maxGlobalBatch), maxGlobalBatch))
 	if arrays, isArrays := j.Data.(*dataset.Arrays); !isArrays && j.Data != nil {
 		c.check("", field.Check(false, "data", j.Data.Kind(), "arrays, since the job has a feed"))
 	} else if isArrays && f.Validation {

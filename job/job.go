@@ -262,9 +262,9 @@ const (
 	ShuffleNone   = "none"
 )
 
-// MaxGlobalBatch is the largest Batch.Global. It bounds the number of terms of a sum:
-// exact summation keeps 53 − log2(MaxGlobalBatch) bits of each.
-const MaxGlobalBatch = 1 << 20
+// maxGlobalBatch is the largest Batch.Global. It bounds the number of terms of a sum:
+// exact summation keeps 53 − log2(maxGlobalBatch) bits of each.
+const maxGlobalBatch = 1 << 20
 
 // Microbatches returns the number of microbatches of a full step.
 func (b Batch) Microbatches() int { return (b.Global + b.Microbatch - 1) / b.Microbatch }

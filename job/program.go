@@ -49,7 +49,7 @@ func (d *decoder) dropDefaultOptimizer(j *Job) {
 func (c *checker) program(j *Job) {
 	c.check("program",
 		field.Given("steps", j.Program.Steps, "a tensor program"),
-		field.Between("validation_batch", j.Program.ValidationBatch, 0, MaxGlobalBatch))
+		field.Between("validation_batch", j.Program.ValidationBatch, 0, maxGlobalBatch))
 	if _, isArrays := j.Data.(*dataset.Arrays); !isArrays && j.Data != nil {
 		c.check("", field.Check(false, "data", j.Data.Kind(), "arrays, since the job has a program"))
 	}

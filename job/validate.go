@@ -153,7 +153,7 @@ func (c *checker) output(section string, o *Output) {
 }
 
 func (c *checker) batch(b Batch) {
-	c.check("batch", field.Between("global", b.Global, 1, MaxGlobalBatch))
+	c.check("batch", field.Between("global", b.Global, 1, maxGlobalBatch))
 	if b.Global < 1 || c.skip("batch.global") {
 		c.check("batch", field.AtLeast("microbatch", b.Microbatch, 1))
 		return

@@ -17,7 +17,7 @@ func TestBuildingDoesNotAllocateForAHugeInput(t *testing.T) {
 		{bilinear, []int{1, 1 << 29, 1}},
 		{NewRelativePositionBias(1), []int{1 << 30, 1}},
 	} {
-		_, err := Outputs([]LayerSpec{c.layer}, c.input)
+		_, err := countOutputs([]LayerSpec{c.layer}, c.input)
 		if err == nil || !strings.Contains(err.Error(), "the limit of 67108864 precomputed values") {
 			t.Errorf("%s: %v", c.layer.Kind(), err)
 		}

@@ -162,7 +162,7 @@ func (a *affine) bandLen(rows int) int {
 	if a.frozen || a.int8 || a.adapter.rank > 0 || a.kernel.Len <= cached || rows*a.units > cached {
 		return 0
 	}
-	return (max(6*BandUnit, minBlockRows*a.units) + BandUnit - 1) / BandUnit * BandUnit
+	return (max(6*bandUnit, minBlockRows*a.units) + bandUnit - 1) / bandUnit * bandUnit
 }
 
 // inBands delivers dW from its end, one band at a time, or a few bands per thread at a time. A row that two bands share is

@@ -27,7 +27,7 @@ func TestBandsAreTheGradientOfBackward(t *testing.T) {
 			}
 			if at := lo - kernel.Off; at >= 0 && at < kernel.Len {
 				bands++
-				if at%BandUnit != 0 {
+				if at%bandUnit != 0 {
 					t.Errorf("%d units: a band begins at element %d", units, at)
 				}
 			}

@@ -147,8 +147,8 @@ func (b *builder) measure() {
 	}
 }
 
-// Outputs returns the number of values that layers output for one sample of the given shape.
-func Outputs(layers []LayerSpec, input []int) (int, error) {
+// countOutputs returns the number of values that layers output for one sample of the given shape.
+func countOutputs(layers []LayerSpec, input []int) (int, error) {
 	b, _, err := buildLayers(Spec{Layers: layers}, input)
 	if err != nil {
 		return 0, err

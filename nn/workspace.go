@@ -491,9 +491,9 @@ func (w *Workspace) Backward(params, grads []float32, ready func(lo, hi int)) {
 	w.backward(params, [][]float32{grads}, gradSink{window: ready})
 }
 
-// BandUnit is the alignment of each band within its tensor, in elements: see [Workspace.BackwardInParts]. Training relies on it
+// bandUnit is the alignment of each band within its tensor, in elements: see [Workspace.BackwardInParts]. Training relies on it
 // being a multiple of the block size of package allreduce/exact.
-const BandUnit = 8192
+const bandUnit = 8192
 
 // BackwardInParts is like Backward, but passes each part of the gradient to ready as it becomes final, along with its offset lo.
 //

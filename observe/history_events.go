@@ -18,9 +18,9 @@ const maxCheckpoints = 100
 // maxEvents limits the events of any other kind. A diverged model can have one at each step.
 const maxEvents = 1000
 
-// NewEvent converts an event that a node reported to an Event of a Run, without its time. ok is false if a Run omits such events. Reports
+// newEvent converts an event that a node reported to an Event of a Run, without its time. ok is false if a Run omits such events. Reports
 // of the same event by several nodes get the same ID. vague is true if another node may report a more specific cause.
-func NewEvent(node string, e train.Event) (_ Event, vague, ok bool) {
+func newEvent(node string, e train.Event) (_ Event, vague, ok bool) {
 	out := Event{Step: e.Step, Kind: e.Kind, Node: e.Node, Text: e.Text}
 	opening, vague := journal.Opening(e.EventKind(), e.Node)
 	switch {
@@ -53,7 +53,7 @@ type event struct {
 }
 
 func (all *events) add(node string, r *journal.Record) {
-	e, vague, ok := NewEvent(node, train.Event{
+	e, vague, ok := newEvent(node, train.Event{
 		Time: r.Time, Kind: r.Kind, Generation: r.Generation, View: r.View, Step: r.Step, Node: r.About, Text: r.Text,
 	})
 	if !ok {

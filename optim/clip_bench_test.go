@@ -14,7 +14,7 @@ func BenchmarkClip(b *testing.B) {
 	b.Run("norm", func(b *testing.B) {
 		b.SetBytes(4 * n)
 		for b.Loop() {
-			GlobalNorm(g)
+			globalNorm(g)
 		}
 	})
 	b.Run("scale", func(b *testing.B) {

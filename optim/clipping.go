@@ -21,7 +21,7 @@ func (o Optimizer) ClipsTensors() bool { return o.tensorClip > 0 }
 func (o Optimizer) tensorFactors(g []float32) []float32 {
 	factors := make([]float32, len(o.learned))
 	for i, s := range o.learned {
-		factors[i] = clipTo(o.tensorClip, GlobalNorm(s.of(g)))
+		factors[i] = clipTo(o.tensorClip, globalNorm(s.of(g)))
 	}
 	return factors
 }

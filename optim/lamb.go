@@ -76,7 +76,7 @@ func (r *lamb) tensor(p, g, m, v []float32, rate float64, c1, c2, decay float32)
 		v[i] = quiet(float32(r.beta2*v[i]) + float32(rest2*float32(x*x)))
 		g[i] = float32(c1*m[i])/(sqrt(float32(c2*v[i]))+r.epsilon) + float32(decay*p[i])
 	}
-	long, short := GlobalNorm(p), GlobalNorm(g)
+	long, short := globalNorm(p), globalNorm(g)
 	if long > 0 && short > 0 {
 		rate = float64(rate * (long / short))
 	}

@@ -328,7 +328,7 @@ func TestTheNormIsOneFixedSum(t *testing.T) {
 			lane[i%8] += float64(float64(x) * float64(x))
 		}
 		want := math.Sqrt(((lane[0] + lane[1]) + (lane[2] + lane[3])) + ((lane[4] + lane[5]) + (lane[6] + lane[7])))
-		if got := GlobalNorm(g); got != want || math.IsInf(got, 0) {
+		if got := globalNorm(g); got != want || math.IsInf(got, 0) {
 			t.Fatalf("norm %v, want %v", got, want)
 		}
 	})
@@ -338,7 +338,7 @@ func TestClippingKeepsTheDirection(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := rapid.SliceOfN(rapid.Float32Range(-100, 100), 1, 40).Draw(t, "g")
 		limit := rapid.Float64Range(0.01, 50).Draw(t, "limit")
-		was, norm := slices.Clone(g), GlobalNorm(g)
+		was, norm := slices.Clone(g), globalNorm(g)
 		clip(g, limit)
 		if norm <= limit {
 			if !slices.Equal(g, was) {
@@ -346,7 +346,7 @@ func TestClippingKeepsTheDirection(t *testing.T) {
 			}
 			return
 		}
-		if got := GlobalNorm(g); math.Abs(got-limit) > 1e-6*limit {
+		if got := globalNorm(g); math.Abs(got-limit) > 1e-6*limit {
 			t.Fatalf("norm %v after clipping at %v", got, limit)
 		}
 		for i := range g {

@@ -40,7 +40,7 @@ func newOrthogonalizer(rows, columns int) *orthogonalizer {
 // apply scales x to the norm 1, and returns (x·xᵀ + gramDamping·I)^(−1/2)·x. The next call overwrites the result.
 func (o *orthogonalizer) apply(x []float32) []float32 {
 	m, n := o.rows, o.columns
-	kernel.Scale(x, x, scaleTo(1, GlobalNorm(x)))
+	kernel.Scale(x, x, scaleTo(1, globalNorm(x)))
 	kernel.Gemm(&o.scratch, false, true, m, m, n, x, n, x, n, o.root, m, false)
 	o.addToDiagonal(o.root, gramDamping)
 	o.invertRoot()

@@ -132,7 +132,7 @@ func (r *whitenedMuon) update(s span, params, grads []float32, slots [][]float32
 
 // updateFactor updates one factor and its state, and overwrites its gradient.
 func (r *whitenedMuon) updateFactor(f factorShape, params, grad, momentum, variance []float32, rate float64) {
-	if GlobalNorm(grad) == 0 { // the factor A has no gradient while B is zero
+	if globalNorm(grad) == 0 { // the factor A has no gradient while B is zero
 		return
 	}
 	beta1, beta2 := r.adam.beta1, r.adam.beta2
@@ -158,7 +158,7 @@ func (r *whitenedMuon) updateFactor(f factorShape, params, grad, momentum, varia
 
 	f.turnBack(grad, direction)
 	length := float64(rate * math.Sqrt(float64(len(grad))))
-	kernel.Blend(params, params, grad, 1, -scaleTo(length, GlobalNorm(grad)))
+	kernel.Blend(params, params, grad, 1, -scaleTo(length, globalNorm(grad)))
 }
 
 // setWhitening sets dst to the diagonal of D.

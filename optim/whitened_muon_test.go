@@ -205,7 +205,7 @@ func TestWhitenedMuonStaysFiniteWithExtremeGradients(t *testing.T) {
 		params := make([]float32, n)
 		slots := newSlots(o, n)
 		o.Step(params, slices.Repeat([]float32{size}, n), slots, 0, 1)
-		norm := GlobalNorm(slices.Concat(params, slots[0], slots[1]))
+		norm := globalNorm(slices.Concat(params, slots[0], slots[1]))
 		if !(norm < 100) || (norm == 0) != (size == 0) {
 			t.Errorf("after a gradient of %g, the state has the norm %g", size, norm)
 		}
@@ -234,7 +234,7 @@ func TestWhitenedMuonStaysFiniteWithGradientsOfVeryDifferentSizes(t *testing.T) 
 				}
 				o.Step(params, grads, slots, step, 1)
 			}
-			if norm := GlobalNorm(slices.Concat(params, slots[0], slots[1])); !(norm < 100) {
+			if norm := globalNorm(slices.Concat(params, slots[0], slots[1])); !(norm < 100) {
 				t.Errorf("with the gradient of %s times %g, the state has the norm %g", name, size, norm)
 			}
 		}

@@ -11,13 +11,13 @@ import (
 // there are twice as many.
 const rounds = 8
 
-// Permutation is the shuffled order of the samples in one epoch: a bijection of [0, n) that depends on the seed and the epoch. It
+// permutation is the shuffled order of the samples in one epoch: a bijection of [0, n) that depends on the seed and the epoch. It
 // needs constant memory, and constant time to look up any position.
 //
 // It is a Feistel network on the fewest bits that hold n, with round keys from Philox. A result outside [0, n) is permuted again
 // until it is inside (cycle walking: Black and Rogaway, "Ciphers with arbitrary finite domains", 2002). That takes less than two
 // passes on average, since the domain is less than twice as large as n.
-type Permutation struct {
+type permutation struct {
 	n      uint64
 	lo, hi uint // widths of the two halves in bits, equal or one apart
 	keys   [rounds]uint64
@@ -25,13 +25,13 @@ type Permutation struct {
 	isIdentity bool // the network is not used
 }
 
-// NewPermutation returns the order of n samples in an epoch.
-func NewPermutation(seed, epoch uint64, n int) Permutation {
+// newPermutation returns the order of n samples in an epoch.
+func newPermutation(seed, epoch uint64, n int) permutation {
 	return permutationOf(rng.New(seed, rng.Shuffle, epoch, 0, 0), n)
 }
 
 // permutationOf returns the order of n samples whose keys are the first numbers of a stream.
-func permutationOf(s rng.Stream, n int) Permutation {
+func permutationOf(s rng.Stream, n int) permutation {
 	if n < 0 {
 		panic(fmt.Sprintf("shard: cannot shuffle %d samples", n))
 	}
@@ -39,7 +39,7 @@ func permutationOf(s rng.Stream, n int) Permutation {
 	if n > 0 {
 		width = uint(bits.Len64(uint64(n) - 1))
 	}
-	p := Permutation{n: uint64(n), lo: width / 2, hi: width - width/2}
+	p := permutation{n: uint64(n), lo: width / 2, hi: width - width/2}
 	for i := range p.keys {
 		p.keys[i] = s.Uint64(uint64(i))
 	}
@@ -47,7 +47,7 @@ func permutationOf(s rng.Stream, n int) Permutation {
 }
 
 // At returns the sample at position i of the epoch, 0 ≤ i < n.
-func (p *Permutation) At(i int) int {
+func (p *permutation) At(i int) int {
 	x := uint64(i)
 	if x >= p.n {
 		panic(fmt.Sprintf("shard: position %d out of range for %d samples", i, p.n))
@@ -63,7 +63,7 @@ func (p *Permutation) At(i int) int {
 }
 
 // fill sets dst to the samples at the positions from first on. It interleaves four positions to hide the latency of the rounds.
-func (p *Permutation) fill(dst []int, first int) {
+func (p *permutation) fill(dst []int, first int) {
 	maskLo, maskHi := uint64(1)<<p.lo-1, uint64(1)<<p.hi-1
 	for ; len(dst) >= 4 && !p.isIdentity; dst, first = dst[4:], first+4 {
 		x := uint64(first)
@@ -88,7 +88,7 @@ func (p *Permutation) fill(dst []int, first int) {
 }
 
 // pass is the network: a bijection of [0, 2^(lo+hi)), since each round would undo itself.
-func (p *Permutation) pass(x uint64) uint64 {
+func (p *permutation) pass(x uint64) uint64 {
 	maskLo, maskHi := uint64(1)<<p.lo-1, uint64(1)<<p.hi-1
 	l, h := x&maskLo, x>>p.lo
 	for r := 0; r < rounds; r += 2 {

@@ -15,7 +15,7 @@
 //
 // Only the last of three parts depends on the world size:
 //
-//	Permutation  which sample is at position i of an epoch    from (seed, epoch)
+//	permutation  which sample is at position i of an epoch    from (seed, epoch)
 //	Plan         which positions are microbatch m of step t   from (t, m)
 //	Assign       which rank computes microbatch m             from the speeds of the ranks
 //
@@ -131,11 +131,11 @@ func (p Plan) Samples(step uint64, mb int, dst []int) []int {
 }
 
 // order returns the order of the samples in the epoch of a step. The plan has no Shards.
-func (p Plan) order(step uint64) Permutation {
+func (p Plan) order(step uint64) permutation {
 	if p.Unshuffled {
-		return Permutation{n: uint64(p.N), isIdentity: true}
+		return permutation{n: uint64(p.N), isIdentity: true}
 	}
-	return NewPermutation(p.Seed, p.Epoch(step), p.N)
+	return newPermutation(p.Seed, p.Epoch(step), p.N)
 }
 
 // IDSum returns the sum mod 2^64 of the hashed IDs (see [Mix]) of a step's samples. Every rank compares it with the sum over the

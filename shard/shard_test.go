@@ -11,14 +11,14 @@ import (
 
 func TestEveryEpochIsABijection(t *testing.T) {
 	for n := 1; n <= 5000; n++ {
-		checkBijection(t, NewPermutation(uint64(n), uint64(n%7), n), n)
+		checkBijection(t, newPermutation(uint64(n), uint64(n%7), n), n)
 	}
 	for _, n := range []int{60000, 1<<16 - 1, 1 << 16, 1<<16 + 1, 1<<20 + 3} {
-		checkBijection(t, NewPermutation(1, 2, n), n)
+		checkBijection(t, newPermutation(1, 2, n), n)
 	}
 }
 
-func checkBijection(t *testing.T, p Permutation, n int) {
+func checkBijection(t *testing.T, p permutation, n int) {
 	t.Helper()
 	seen := make([]bool, n)
 	for i := range n {
@@ -34,7 +34,7 @@ func checkBijection(t *testing.T, p Permutation, n int) {
 func TestThePermutationOfAHugeEpochCanBeInverted(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, math.MaxInt).Draw(t, "n")
-		p := NewPermutation(rapid.Uint64().Draw(t, "seed"), rapid.Uint64().Draw(t, "epoch"), n)
+		p := newPermutation(rapid.Uint64().Draw(t, "seed"), rapid.Uint64().Draw(t, "epoch"), n)
 		i := rapid.IntRange(0, n-1).Draw(t, "position")
 		x := uint64(p.At(i))
 		if x >= uint64(n) {
@@ -49,7 +49,7 @@ func TestThePermutationOfAHugeEpochCanBeInverted(t *testing.T) {
 }
 
 // unpass undoes pass, round by round.
-func (p *Permutation) unpass(x uint64) uint64 {
+func (p *permutation) unpass(x uint64) uint64 {
 	maskLo, maskHi := uint64(1)<<p.lo-1, uint64(1)<<p.hi-1
 	l, h := x&maskLo, x>>p.lo
 	for r := rounds - 2; r >= 0; r -= 2 {
@@ -79,7 +79,7 @@ func TestSeedAndEpochChangeTheOrder(t *testing.T) {
 }
 
 func order(seed, epoch uint64, n int) []int {
-	p := NewPermutation(seed, epoch, n)
+	p := newPermutation(seed, epoch, n)
 	all := make([]int, n)
 	for i := range all {
 		all[i] = p.At(i)
@@ -354,9 +354,9 @@ func BenchmarkSamples(b *testing.B) {
 }
 
 func TestInvalidArgumentsPanic(t *testing.T) {
-	order := NewPermutation(1, 1, 3)
+	order := newPermutation(1, 1, 3)
 	for name, f := range map[string]func(){
-		"negative n":        func() { NewPermutation(1, 1, -1) },
+		"negative n":        func() { newPermutation(1, 1, -1) },
 		"position past end": func() { order.At(3) },
 		"negative position": func() { order.At(-1) },
 		"microbatch":        func() { Plan{N: 5, Global: 4, Micro: 2}.Samples(1, 1, nil) },
@@ -379,7 +379,7 @@ func TestInvalidArgumentsPanic(t *testing.T) {
 
 func TestPositionsTakenTogetherHaveTheSameSamples(t *testing.T) {
 	for _, n := range []int{1, 3, 4, 5, 64, 67, 1025} {
-		order := NewPermutation(7, 2, n)
+		order := newPermutation(7, 2, n)
 		for first := range min(n, 5) {
 			samples := make([]int, n-first)
 			order.fill(samples, first)

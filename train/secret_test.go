@@ -32,7 +32,7 @@ func TestANodeWithoutASecretRejectsUnauthenticatedPeers(t *testing.T) {
 			t.Fatal(err)
 		case at := <-address:
 			_, err := client.Status(ctx, at)
-			if insecure && err != nil || !insecure && wire.KindOf(err) != rpc.Refused {
+			if insecure && err != nil || !insecure && wire.KindOf(err) != wire.Refused {
 				t.Errorf("insecure: %v; the status has the error %v", insecure, err)
 			}
 		}

@@ -23,7 +23,7 @@ optimizer: {adam: {learning_rate: {name: rate, choice: [0.1, 0.01, 0.001], defau
 		return s
 	}
 	want := Values{"units": 6, "dropout": 0.125, "rate": 2}
-	for _, method := range Methods() {
+	for _, method := range methodNames() {
 		s := parse(text + "tune: {method: " + method + "}")
 		if first, second := s.Suggest(0, nil), s.Suggest(1, nil); !maps.Equal(first, want) || maps.Equal(second, want) {
 			t.Errorf("%s begins with %v and %v, want %v once", method, first, second, want)

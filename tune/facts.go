@@ -19,16 +19,16 @@ type Facts struct {
 	sum  string   // cached Digest of list; "" if stale
 }
 
-// ConflictError reports that a trial was computed twice with different results. Either one machine has a hardware fault, or the
+// conflictError reports that a trial was computed twice with different results. Either one machine has a hardware fault, or the
 // machines run different programs.
-type ConflictError struct{ Kept, Dropped Result }
+type conflictError struct{ Kept, Dropped Result }
 
-func (e *ConflictError) Error() string {
+func (e *conflictError) Error() string {
 	return fmt.Sprintf("trial %d was computed twice with different results: score %v, model %.16s, and score %v, model %.16s",
 		e.Kept.Trial, e.Kept.Score, e.Kept.Model, e.Dropped.Score, e.Dropped.Model)
 }
 
-// Add adds a result and reports whether the set changed. The error is a *ConflictError; which of the conflicting results is
+// Add adds a result and reports whether the set changed. The error is a *conflictError; which of the conflicting results is
 // kept does not depend on their order of arrival.
 func (f *Facts) Add(r Result) (news bool, err error) {
 	old, known := f.of[r.Trial]
@@ -38,9 +38,9 @@ func (f *Facts) Add(r Result) (news bool, err error) {
 	if known {
 		order := compare(old, r)
 		if old.State == r.State && old.State == Finished && order != 0 {
-			err = &ConflictError{old, r}
+			err = &conflictError{old, r}
 			if order < 0 {
-				err = &ConflictError{r, old}
+				err = &conflictError{r, old}
 			}
 		}
 		if order >= 0 {

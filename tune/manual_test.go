@@ -13,8 +13,8 @@ func TestTheManualHasEveryFieldAndMethod(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := slices.Concat(Methods(), Stops()[1:]) // none is a default in the table
-	for f := range reflect.TypeFor[Settings]().Fields() {
+	names := slices.Concat(methodNames(), stopNames()[1:]) // none is a default in the table
+	for f := range reflect.TypeFor[settings]().Fields() {
 		names = append(names, f.Tag.Get("yaml"))
 	}
 	for _, name := range names {

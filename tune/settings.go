@@ -11,8 +11,8 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// Settings is the tune section of a search file.
-type Settings struct {
+// settings is the tune section of a search file.
+type settings struct {
 	// The quantity to optimize: "loss", a metric, or the validation value of either, such as "val_accuracy". A trial's score
 	// is its value in the epoch whose weights the trial saves: the last one, or the best one with early_stopping.restore_best.
 	Objective string `yaml:"objective"`
@@ -21,9 +21,9 @@ type Settings struct {
 	Mode string `yaml:"mode"`
 	// The number of trials. It can be increased to extend a finished search.
 	Trials int `yaml:"trials"`
-	// The sampler that chooses the values of each trial, one of [Methods].
+	// The sampler that chooses the values of each trial, one of methodNames.
 	Method string `yaml:"method"`
-	// The stopping rule that prunes unpromising trials, one of [Stops].
+	// The stopping rule that prunes unpromising trials, one of stopNames.
 	Stop string `yaml:"stop"`
 	// The maximum number of concurrent trials: trial t is sampled using the results of trials 0 to t − lag. The outcome of the
 	// search depends on lag, but not on how many trials actually run concurrently.
@@ -36,18 +36,18 @@ type Settings struct {
 	Keep int `yaml:"keep"`
 }
 
-// DefaultSettings returns the tune section with all defaults set.
-func DefaultSettings() Settings {
-	return Settings{Objective: "val_loss", Mode: "auto", Trials: 20, Method: "auto", Stop: "none", Lag: 4, Seed: 1, Keep: 1}
+// defaultSettings returns the tune section with all defaults set.
+func defaultSettings() settings {
+	return settings{Objective: "val_loss", Mode: "auto", Trials: 20, Method: "auto", Stop: "none", Lag: 4, Seed: 1, Keep: 1}
 }
 
 // Validate checks the fields. Several errors are joined by errors.Join.
-func (s *Settings) Validate() error {
+func (s *settings) Validate() error {
 	return errors.Join(
 		field.OneOf("mode", s.Mode, "auto", "min", "max"),
 		field.Between("trials", s.Trials, 1, maxTrials),
-		field.OneOf("method", s.Method, Methods()...),
-		field.OneOf("stop", s.Stop, Stops()...),
+		field.OneOf("method", s.Method, methodNames()...),
+		field.OneOf("stop", s.Stop, stopNames()...),
 		field.Between("lag", s.Lag, 1, maxLag),
 		field.AtLeast("keep", s.Keep, 1))
 }
@@ -71,7 +71,7 @@ var valueSynonyms = map[string]string{
 
 // settings reads the tune section and returns its constraints.
 func (s *Search) settings(key, value *yaml.Node) (constraints []string, err error) {
-	set := DefaultSettings()
+	set := defaultSettings()
 	if value.ShortTag() != "!!null" {
 		if err := job.DecodeTree(s.File, job.SearchSection, renamed(value), &set); err != nil {
 			return nil, err

@@ -311,7 +311,7 @@ func TestEveryNumberOfWorkersAndEveryFailureGivesTheSameTrials(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	twice, yielded := 0, 0
 	for range longtest.Or(10, 100) {
-		text := fmt.Sprintf(simSearch, 5+random.IntN(25), Methods()[random.IntN(len(Methods()))], Stops()[random.IntN(len(Stops()))],
+		text := fmt.Sprintf(simSearch, 5+random.IntN(25), methodNames()[random.IntN(len(methodNames()))], stopNames()[random.IntN(len(stopNames()))],
 			1+random.IntN(6), random.IntN(1000))
 		search, err := Parse("search.yaml", []byte(text))
 		if err != nil {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Stops returns the names of the stopping rules, which prune unpromising trials.
-func Stops() []string {
+// stopNames returns the names of the stopping rules, which prune unpromising trials.
+func stopNames() []string {
 	return []string{
 		"none",      // every trial runs all epochs
 		"median",    // prune a trial that is worse than the median of earlier trials at the same epoch

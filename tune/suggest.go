@@ -10,8 +10,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/bridge"
 )
 
-// Methods returns the names of the samplers.
-func Methods() []string {
+// methodNames returns the names of the samplers.
+func methodNames() []string {
 	return []string{
 		"auto",   // gp for the first 200 trials, then tpe
 		"gp",     // Bayesian optimization with a Gaussian process, after a few halton trials

@@ -53,7 +53,7 @@ func (s *Search) play(trials int) []Result {
 }
 
 func TestASuggestionDependsOnNothingButTheResultsThatItNeeds(t *testing.T) {
-	for _, method := range Methods() {
+	for _, method := range methodNames() {
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
 			s := mixed(method)
@@ -129,7 +129,7 @@ func TestValuesAreInTheirRange(t *testing.T) {
 }
 
 func TestASpaceEnds(t *testing.T) {
-	for _, method := range Methods() {
+	for _, method := range methodNames() {
 		s := mixed(method)
 		s.Params = s.Params[2:4]
 		s.Params[1].Step = 0.33

@@ -24,8 +24,8 @@ type Search struct {
 	Trials    int       // number of trials; can be increased to extend a finished search
 	Lag       int       // trial t is suggested from the results of trials 0 to t−Lag, so Lag trials can run concurrently; at least 1
 	Epochs    int       // length of a trial that is not pruned; the maximum if epochs is itself a range
-	Method    string    // one of [Methods]
-	Stop      string    // one of [Stops]
+	Method    string    // one of methodNames
+	Stop      string    // one of stopNames
 	Seed      uint64    // random seed of the search, not of training
 	Best      int       // number of best trials whose checkpoints are kept
 

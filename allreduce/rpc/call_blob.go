@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // blobChunk is the size of a message with a part of a blob, in bytes.
@@ -32,7 +34,7 @@ func (c *Client) copyBlob(ctx context.Context, b blobCall) (blob []byte, took ti
 	key := connKey{b.addr, true}
 	p := c.acquire(key)
 	if p == nil {
-		return nil, 0, &Error{Op: b.op, Addr: b.addr, Kind: Canceled, Message: "the client is closed"}
+		return nil, 0, &wire.Error{Op: b.op, Addr: b.addr, Kind: wire.Canceled, Message: "the client is closed"}
 	}
 	blob, took, err = c.receive(ctx, p, b)
 	c.release(key, p, err)
@@ -45,7 +47,7 @@ func (c *Client) receive(ctx context.Context, p *pooledConn, b blobCall) (blob [
 	c.bulkBytes.calls.Add(1)
 	defer c.bulkBytes.calls.Add(-1)
 	abort := func(why string) func() {
-		return func() { cancel(&Error{Op: b.op, Addr: b.addr, Kind: Timeout, Message: why}) }
+		return func() { cancel(&wire.Error{Op: b.op, Addr: b.addr, Kind: wire.Timeout, Message: why}) }
 	}
 	defer afterStall(&p.read, b.silence, abort("no data for "+formatDuration(b.silence)))()
 	stream, err := b.open(ctx, p)
@@ -124,7 +126,7 @@ func blobSize(head metadata.MD) (size int64, ok bool) {
 
 // blobError classifies err, unless receive itself has cancelled the call with an error.
 func blobError(ctx context.Context, b blobCall, err, dialErr error, trailer metadata.MD) error {
-	if cause, ok := context.Cause(ctx).(*Error); ok {
+	if cause, ok := context.Cause(ctx).(*wire.Error); ok {
 		return cause
 	}
 	if st, ok := status.FromError(err); ok && st.Code() == codes.NotFound {

@@ -76,7 +76,7 @@ func partRequest(ctx context.Context, m *nodepb.PartRequest) (r PartRequest, err
 }
 
 // Part reads part of a dataset file, at most limit bytes, from the node at addr. The caller must verify it. The call fails with
-// [Timeout] if no data arrives for the duration silence, and with fs.ErrNotExist if the node does not have the data.
+// wire.Timeout if no data arrives for the duration silence, and with fs.ErrNotExist if the node does not have the data.
 func (c *Client) Part(ctx context.Context, addr string, r PartRequest, limit int64, silence time.Duration) ([]byte, error) {
 	ctx, stop := context.WithTimeout(ctx, partDeadline-time.Second)
 	defer stop()

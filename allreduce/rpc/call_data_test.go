@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 func TestAPartOfTheDataIsCopied(t *testing.T) {
@@ -31,7 +32,7 @@ func TestAPartOfTheDataIsCopied(t *testing.T) {
 			t.Errorf("%d bytes: %d came, %v", n, len(got), err)
 		}
 	}
-	if _, err := c.Part(t.Context(), s.Addr(), PartRequest{Name: "missing"}, 9, time.Second); !errors.Is(err, fs.ErrNotExist) || KindOf(err) != 0 {
+	if _, err := c.Part(t.Context(), s.Addr(), PartRequest{Name: "missing"}, 9, time.Second); !errors.Is(err, fs.ErrNotExist) || wire.KindOf(err) != 0 {
 		t.Errorf("what isn't there: %v", err)
 	}
 	for name, r := range map[string]PartRequest{
@@ -40,7 +41,7 @@ func TestAPartOfTheDataIsCopied(t *testing.T) {
 		"a long name":         {string(bytes.Repeat([]byte("x"), maxPartName+1)), 0, 1},
 		"before the start":    {"x", -1, 1},
 	} {
-		if _, err := c.Part(t.Context(), s.Addr(), r, 9, time.Second); KindOf(err) != Rejected {
+		if _, err := c.Part(t.Context(), s.Addr(), r, 9, time.Second); wire.KindOf(err) != wire.Rejected {
 			t.Errorf("%s: %v, want a rejection", name, err)
 		}
 	}
@@ -52,12 +53,12 @@ func TestASilentDonorOfDataIsATimeout(t *testing.T) {
 		return nil, ctx.Err()
 	}})
 	c := newClient(t, ClientConfig{})
-	if _, err := c.Part(t.Context(), s.Addr(), PartRequest{"x", 0, 1}, 9, 50*time.Millisecond); KindOf(err) != Timeout {
+	if _, err := c.Part(t.Context(), s.Addr(), PartRequest{"x", 0, 1}, 9, 50*time.Millisecond); wire.KindOf(err) != wire.Timeout {
 		t.Errorf("got %v, want a timeout", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := c.Part(ctx, s.Addr(), PartRequest{"x", 0, 1}, 9, time.Minute); KindOf(err) != Canceled {
+	if _, err := c.Part(ctx, s.Addr(), PartRequest{"x", 0, 1}, 9, time.Minute); wire.KindOf(err) != wire.Canceled {
 		t.Errorf("got %v, want canceled", err)
 	}
 }
@@ -89,15 +90,15 @@ func TestReceivedCountsTheBytesOfAllParts(t *testing.T) {
 func TestANodeWithoutDataRejectsACallForIt(t *testing.T) {
 	s, c := serve(t, listen(t), Handlers{}), newClient(t, ClientConfig{})
 	_, err := c.Part(t.Context(), s.Addr(), PartRequest{"x", 0, 1}, 1, time.Minute)
-	if KindOf(err) != Rejected || !strings.Contains(err.Error(), errNoHandler.Error()) {
+	if wire.KindOf(err) != wire.Rejected || !strings.Contains(err.Error(), errNoHandler.Error()) {
 		t.Errorf("got %v, want the rejection %q", err, errNoHandler)
 	}
 }
 
 func TestAReversedRangeIsRejected(t *testing.T) {
 	s := serve(t, listen(t), Handlers{})
-	_, err := newClient(t, ClientConfig{}).Follow(t.Context(), s.Addr(), FollowRequest{Lo: 2, Hi: 1}, time.Minute)
-	if KindOf(err) != Rejected || !strings.Contains(err.Error(), "malformed request") {
+	_, err := newClient(t, ClientConfig{}).Follow(t.Context(), s.Addr(), wire.FollowRequest{Lo: 2, Hi: 1}, time.Minute)
+	if wire.KindOf(err) != wire.Rejected || !strings.Contains(err.Error(), "malformed request") {
 		t.Errorf("got %v, want a rejection", err)
 	}
 }

@@ -11,12 +11,13 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // pieceHead is the length of the header that precedes a piece's bytes: eight little-endian uint64.
 const pieceHead = 8 * 8
 
-func encodePieceHead(p Piece) (b []byte) {
+func encodePieceHead(p wire.Piece) (b []byte) {
 	took := uint64(p.Took) << 1
 	if p.Packed {
 		took |= 1
@@ -27,21 +28,21 @@ func encodePieceHead(p Piece) (b []byte) {
 	return b
 }
 
-func parsePiece(b []byte) Piece {
+func parsePiece(b []byte) wire.Piece {
 	var v [pieceHead / 8]uint64
 	for i := range v {
 		v[i] = binary.LittleEndian.Uint64(b[8*i:])
 	}
-	return Piece{
+	return wire.Piece{
 		Newest: v[0], First: v[1], Transition: v[2], Elements: v[3], Attempt: v[4], Lo: v[5], Hi: v[6],
 		Packed: v[7]&1 != 0, Took: time.Duration(v[7] >> 1), Bytes: b[pieceHead:],
 	}
 }
 
 // Follow requests a piece of a state or log entry from the node at addr. The caller must verify it. The call fails with
-// [Timeout] if no data arrives for the duration silence. Follow requests packed elements if the recent throughput of the
+// wire.Timeout if no data arrives for the duration silence. Follow requests packed elements if the recent throughput of the
 // connection makes that worthwhile.
-func (c *Client) Follow(ctx context.Context, addr string, r FollowRequest, silence time.Duration) (Piece, error) {
+func (c *Client) Follow(ctx context.Context, addr string, r wire.FollowRequest, silence time.Duration) (wire.Piece, error) {
 	var conn *pooledConn
 	blob, took, err := c.copyBlob(ctx, blobCall{
 		op: "follow", addr: addr, silence: silence, maxBytes: c.cfg.MaxBlobBytes, minRate: c.cfg.SlowestBlob,
@@ -55,10 +56,10 @@ func (c *Client) Follow(ctx context.Context, addr string, r FollowRequest, silen
 		},
 	})
 	if err != nil {
-		return Piece{}, err
+		return wire.Piece{}, err
 	}
 	if len(blob) < pieceHead {
-		return Piece{}, &Error{Op: "follow", Addr: addr, Kind: Rejected, Message: fmt.Sprintf("truncated piece: got %d bytes, expected at least %d", len(blob), pieceHead)}
+		return wire.Piece{}, &wire.Error{Op: "follow", Addr: addr, Kind: wire.Rejected, Message: fmt.Sprintf("truncated piece: got %d bytes, expected at least %d", len(blob), pieceHead)}
 	}
 	piece := parsePiece(blob)
 	if r.Hi > r.Lo && len(piece.Bytes) > 0 {
@@ -83,7 +84,7 @@ func (t *piecePacking) shouldPack(local bool) bool {
 }
 
 // learn records the transfer time of a piece whose unpacked size is raw bytes.
-func (t *piecePacking) learn(p Piece, raw uint64, took time.Duration) {
+func (t *piecePacking) learn(p wire.Piece, raw uint64, took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	average(&t.link, float64(len(p.Bytes))/max(took.Seconds(), 1e-9))
@@ -94,7 +95,7 @@ func (t *piecePacking) learn(p Piece, raw uint64, took time.Duration) {
 
 // Follow implements nodepb.NodeServer.
 func (s *service) Follow(m *nodepb.FollowRequest, stream grpc.ServerStreamingServer[nodepb.Raw]) error {
-	r := FollowRequest{
+	r := wire.FollowRequest{
 		From: m.GetFrom(), At: m.GetAt(), Begin: m.GetBegin(), State: m.GetState(),
 		Transition: m.GetTransition(), Lo: m.GetLo(), Hi: m.GetHi(), Packed: m.GetPacked(),
 	}

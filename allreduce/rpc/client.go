@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 	"github.com/dlnode/dlnode/internal/net/gate"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // ClientConfig configures a Client. The zero value is usable.
@@ -105,7 +106,7 @@ func (c *Client) Close() {
 }
 
 // Deliver sends e to the node at addr and returns its receipt. It does not retry.
-func (c *Client) Deliver(ctx context.Context, addr string, e Envelope) ([]byte, error) {
+func (c *Client) Deliver(ctx context.Context, addr string, e wire.Envelope) ([]byte, error) {
 	request := &nodepb.Envelope{Trajectory: e.Trajectory[:], View: e.View[:], From: e.From, Payload: e.Payload}
 	return call(ctx, c, "deliver", addr, nodepb.NodeClient.Deliver, request)
 }
@@ -141,7 +142,7 @@ func call[Request any](
 	for {
 		p := c.acquire(connKey{addr, false})
 		if p == nil {
-			return nil, &Error{Op: op, Addr: addr, Kind: Canceled, Message: "the client is closed"}
+			return nil, &wire.Error{Op: op, Addr: addr, Kind: wire.Canceled, Message: "the client is closed"}
 		}
 		var trailer metadata.MD
 		reply, err := method(nodepb.NewNodeClient(p.cc), ctx, request, grpc.Trailer(&trailer))
@@ -149,7 +150,7 @@ func call[Request any](
 			err = classify(op, addr, err, p.dialErr(), trailer)
 		}
 		worked := c.release(connKey{addr, false}, p, err)
-		if KindOf(err) != Unreachable || !worked || op == "deliver" {
+		if wire.KindOf(err) != wire.Unreachable || !worked || op == "deliver" {
 			return reply.GetPayload(), err
 		}
 	}
@@ -208,10 +209,10 @@ func (c *Client) release(key connKey, p *pooledConn, err error) (worked bool) {
 	worked = p.worked
 	p.users--
 	p.used = time.Now()
-	switch KindOf(err) {
-	case Unreachable, Timeout, Refused:
+	switch wire.KindOf(err) {
+	case wire.Unreachable, wire.Timeout, wire.Refused:
 		c.retire(key, p)
-	case Canceled:
+	case wire.Canceled:
 	default:
 		p.worked = true
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/allreduce"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 func newClient(t testing.TB, cfg ClientConfig) *Client {
@@ -39,10 +40,10 @@ func pong(_ context.Context, incarnation uint64) ([]byte, error) {
 }
 
 func TestEveryCallReachesItsHandler(t *testing.T) {
-	sent := Envelope{Trajectory: [32]byte{1, 31: 2}, View: allreduce.Fence{3, 15: 4}, From: "node-5", Payload: []byte("six")}
+	sent := wire.Envelope{Trajectory: [32]byte{1, 31: 2}, View: allreduce.Fence{3, 15: 4}, From: "node-5", Payload: []byte("six")}
 	s := serve(t, listen(t), Handlers{
 		Ping: pong,
-		Deliver: func(_ context.Context, e Envelope) ([]byte, error) {
+		Deliver: func(_ context.Context, e wire.Envelope) ([]byte, error) {
 			if e.Trajectory != sent.Trajectory || e.View != sent.View || e.From != sent.From {
 				return nil, errors.New("something was lost")
 			}
@@ -68,7 +69,7 @@ func TestARejectionCarriesTextAndGeneration(t *testing.T) {
 	s := serve(t, listen(t), Handlers{Ping: pong})
 	c := newClient(t, ClientConfig{})
 	_, ping := c.Ping(t.Context(), s.Addr(), 13)
-	_, deliver := c.Deliver(t.Context(), s.Addr(), Envelope{})
+	_, deliver := c.Deliver(t.Context(), s.Addr(), wire.Envelope{})
 	_, describe := c.Describe(t.Context(), s.Addr())
 	_, fetch := c.Fetch(t.Context(), s.Addr(), FetchRequest{})
 	_, page := c.Status(t.Context(), s.Addr())
@@ -77,8 +78,8 @@ func TestARejectionCarriesTextAndGeneration(t *testing.T) {
 		if i == 0 {
 			want = "this is another incarnation"
 		}
-		var e *Error
-		if !errors.As(err, &e) || e.Kind != Rejected || e.Generation != 42 || e.Message != want {
+		var e *wire.Error
+		if !errors.As(err, &e) || e.Kind != wire.Rejected || e.Generation != 42 || e.Message != want {
 			t.Errorf("call %d: %v", i, err)
 		}
 	}
@@ -95,7 +96,7 @@ func TestARefusedConnectionIsUnreachableAtOnce(t *testing.T) {
 	defer cancel()
 	for range 3 { // later calls must not wait for the deadline either
 		_, err := c.Ping(ctx, l.addr(), 0)
-		if KindOf(err) != Unreachable || !strings.Contains(err.Error(), "connection refused") {
+		if wire.KindOf(err) != wire.Unreachable || !strings.Contains(err.Error(), "connection refused") {
 			t.Fatal(err)
 		}
 		if ctx.Err() != nil {
@@ -114,7 +115,7 @@ func TestAPeerThatRestartsIsReachedAtOnce(t *testing.T) {
 		}
 		s.Close()
 		if i%2 == 0 { // with and without a call while it is away
-			if _, err := c.Ping(t.Context(), l.addr(), 1); KindOf(err) != Unreachable {
+			if _, err := c.Ping(t.Context(), l.addr(), 1); wire.KindOf(err) != wire.Unreachable {
 				t.Fatalf("round %d: %v", i, err)
 			}
 		}
@@ -135,7 +136,7 @@ func TestSilenceIsATimeout(t *testing.T) {
 	defer cancel()
 	_, short := c.Fetch(ctx, addr, FetchRequest{})
 	for _, err := range []error{ping, fetch, short} {
-		if KindOf(err) != Timeout {
+		if wire.KindOf(err) != wire.Timeout {
 			t.Error(err)
 		}
 	}
@@ -153,7 +154,7 @@ func TestAPingLastsAsLongAsItsDeadline(t *testing.T) {
 		return []byte("here"), nil
 	}})
 	c := newClient(t, ClientConfig{CallTimeout: 20 * time.Millisecond})
-	if _, err := c.Ping(t.Context(), s.Addr(), unanswered); KindOf(err) != Timeout {
+	if _, err := c.Ping(t.Context(), s.Addr(), unanswered); wire.KindOf(err) != wire.Timeout {
 		t.Errorf("without a deadline: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -165,7 +166,7 @@ func TestAPingLastsAsLongAsItsDeadline(t *testing.T) {
 
 func TestASlowHandlerDoesNotHoldUpPings(t *testing.T) {
 	release := make(chan struct{})
-	s := serve(t, listen(t), Handlers{Ping: pong, Deliver: func(ctx context.Context, _ Envelope) ([]byte, error) {
+	s := serve(t, listen(t), Handlers{Ping: pong, Deliver: func(ctx context.Context, _ wire.Envelope) ([]byte, error) {
 		select {
 		case <-release:
 		case <-ctx.Done():
@@ -175,7 +176,7 @@ func TestASlowHandlerDoesNotHoldUpPings(t *testing.T) {
 	c := newClient(t, ClientConfig{})
 	delivered := make(chan error, 1)
 	go func() {
-		_, err := c.Deliver(t.Context(), s.Addr(), Envelope{})
+		_, err := c.Deliver(t.Context(), s.Addr(), wire.Envelope{})
 		delivered <- err
 	}()
 	for range 10 {
@@ -203,7 +204,7 @@ func TestATimeoutLeavesOtherCallsAlone(t *testing.T) {
 	}()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	if _, err := c.Describe(ctx, s.Addr()); KindOf(err) != Timeout {
+	if _, err := c.Describe(ctx, s.Addr()); wire.KindOf(err) != wire.Timeout {
 		t.Fatal(err)
 	}
 	close(release)
@@ -230,7 +231,7 @@ func TestFetchCopiesAnyBlob(t *testing.T) {
 			t.Fatalf("%d of %d bytes: %v", len(got), size, err)
 		}
 	}
-	if _, err := c.Fetch(t.Context(), s.Addr(), FetchRequest{View: fence, Transition: 3*blobChunk + 1}); KindOf(err) != Rejected ||
+	if _, err := c.Fetch(t.Context(), s.Addr(), FetchRequest{View: fence, Transition: 3*blobChunk + 1}); wire.KindOf(err) != wire.Rejected ||
 		!strings.Contains(err.Error(), "blob size 1572865 exceeds the limit of 1572864 bytes") {
 		t.Fatal(err)
 	}
@@ -255,7 +256,7 @@ func TestADonorThatDiesWhileSendingIsUnreachable(t *testing.T) {
 	close(frozen)
 	eventually(t, "a part of the blob has arrived", func() bool { return c.BulkBytes() > 32<<10 })
 	l.cut()
-	if err := wait(t, "the end of the transfer", fetched); KindOf(err) != Unreachable {
+	if err := wait(t, "the end of the transfer", fetched); wire.KindOf(err) != wire.Unreachable {
 		t.Fatal(err)
 	}
 }
@@ -278,7 +279,7 @@ func TestClosingTheClientEndsItsCalls(t *testing.T) {
 	_, ping := c.Ping(t.Context(), s.Addr(), 0)
 	_, fetch := c.Fetch(t.Context(), s.Addr(), FetchRequest{})
 	for _, err := range []error{wait(t, "the call", described), ping, fetch} {
-		if KindOf(err) != Canceled {
+		if wire.KindOf(err) != wire.Canceled {
 			t.Error(err)
 		}
 	}
@@ -359,16 +360,16 @@ func selfSigned(t *testing.T) *tls.Config {
 }
 
 func TestFollowReturnsPieces(t *testing.T) {
-	want := FollowRequest{Trajectory: [32]byte{1, 31: 2}, From: "node-5#6", At: 1 << 50, Begin: true, State: true, Transition: 7, Lo: 1 << 40, Hi: 1<<40 + 9}
-	s := serve(t, listen(t), Handlers{Follow: func(_ context.Context, r FollowRequest) (Piece, error) {
+	want := wire.FollowRequest{Trajectory: [32]byte{1, 31: 2}, From: "node-5#6", At: 1 << 50, Begin: true, State: true, Transition: 7, Lo: 1 << 40, Hi: 1<<40 + 9}
+	s := serve(t, listen(t), Handlers{Follow: func(_ context.Context, r wire.FollowRequest) (wire.Piece, error) {
 		r.Packed = false
 		switch {
 		case r.Lo == r.Hi:
-			return Piece{Newest: 9, Transition: r.Transition}, nil
+			return wire.Piece{Newest: 9, Transition: r.Transition}, nil
 		case r != want:
-			return Piece{}, errors.New("something was lost")
+			return wire.Piece{}, errors.New("something was lost")
 		}
-		return Piece{Newest: 1 << 60, First: 1 << 55, Transition: 3, Elements: 1 << 50, Attempt: 1 << 63, Lo: 5, Hi: 1 << 40, Packed: true, Took: time.Second, Bytes: bytes.Repeat([]byte{5}, 2*blobChunk+1)}, nil
+		return wire.Piece{Newest: 1 << 60, First: 1 << 55, Transition: 3, Elements: 1 << 50, Attempt: 1 << 63, Lo: 5, Hi: 1 << 40, Packed: true, Took: time.Second, Bytes: bytes.Repeat([]byte{5}, 2*blobChunk+1)}, nil
 	}})
 	c := newClient(t, ClientConfig{})
 	p, err := c.Follow(t.Context(), s.Addr(), want, 10*time.Second)
@@ -376,14 +377,14 @@ func TestFollowReturnsPieces(t *testing.T) {
 	if err != nil || !same || len(p.Bytes) != 2*blobChunk+1 || bytes.ContainsFunc(p.Bytes, func(r rune) bool { return r != 5 }) {
 		t.Errorf("%d bytes, %+v: %v", len(p.Bytes), p, err)
 	}
-	if p, err := c.Follow(t.Context(), s.Addr(), FollowRequest{Transition: 4}, 10*time.Second); err != nil || p.Newest != 9 || p.Transition != 4 || len(p.Bytes) > 0 {
+	if p, err := c.Follow(t.Context(), s.Addr(), wire.FollowRequest{Transition: 4}, 10*time.Second); err != nil || p.Newest != 9 || p.Transition != 4 || len(p.Bytes) > 0 {
 		t.Errorf("nothing new: transition %d of %d, %d bytes: %v", p.Transition, p.Newest, len(p.Bytes), err)
 	}
-	if _, err := c.Follow(t.Context(), s.Addr(), FollowRequest{Hi: 1}, 10*time.Second); KindOf(err) != Rejected || !strings.Contains(err.Error(), "something was lost") {
+	if _, err := c.Follow(t.Context(), s.Addr(), wire.FollowRequest{Hi: 1}, 10*time.Second); wire.KindOf(err) != wire.Rejected || !strings.Contains(err.Error(), "something was lost") {
 		t.Errorf("a rejection: %v", err)
 	}
 	mute := serve(t, listen(t), Handlers{})
-	if _, err := c.Follow(t.Context(), mute.Addr(), want, 10*time.Second); KindOf(err) != Rejected {
+	if _, err := c.Follow(t.Context(), mute.Addr(), want, 10*time.Second); wire.KindOf(err) != wire.Rejected {
 		t.Errorf("no Follow handler: %v", err)
 	}
 }
@@ -395,15 +396,15 @@ func TestPiecesWithinAMachineArePackedOnlyWithTLS(t *testing.T) {
 	}
 	for _, secret := range []*tls.Config{nil, selfSigned(t)} {
 		var packed bool
-		follow := func(_ context.Context, r FollowRequest) (Piece, error) {
+		follow := func(_ context.Context, r wire.FollowRequest) (wire.Piece, error) {
 			packed = r.Packed
-			return Piece{}, nil
+			return wire.Piece{}, nil
 		}
 		s := Serve(ServerConfig{Listener: listen(t), Handlers: Handlers{Follow: follow}, TLS: secret})
 		t.Cleanup(s.Close)
 		c := newClient(t, ClientConfig{TLS: secret})
 		for range 2 { // isSameHost is known after the first call
-			if _, err := c.Follow(t.Context(), s.Addr(), FollowRequest{Hi: 1}, 10*time.Second); err != nil {
+			if _, err := c.Follow(t.Context(), s.Addr(), wire.FollowRequest{Hi: 1}, 10*time.Second); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -414,7 +415,7 @@ func TestPiecesWithinAMachineArePackedOnlyWithTLS(t *testing.T) {
 }
 
 func TestPiecesArePackedOnSlowLinks(t *testing.T) {
-	piece := Piece{Packed: true, Took: time.Millisecond, Bytes: make([]byte, 600<<10)}
+	piece := wire.Piece{Packed: true, Took: time.Millisecond, Bytes: make([]byte, 600<<10)}
 	packs := func(took time.Duration, local bool) (n int) {
 		var w piecePacking
 		for range 2*sampled - 1 {

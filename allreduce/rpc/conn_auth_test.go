@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/net/mutualtls"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testlog"
@@ -66,7 +67,7 @@ func TestAWrongOrMissingSecretIsRejectedAndLoggedAtBothEnds(t *testing.T) {
 				}
 				return
 			}
-			if KindOf(err) != Refused || !strings.Contains(err.Error(), c.clientSays) || pings > 0 {
+			if wire.KindOf(err) != wire.Refused || !strings.Contains(err.Error(), c.clientSays) || pings > 0 {
 				t.Errorf("the caller got %v (want %q), the node %d pings", err, c.clientSays, pings)
 			}
 			if !strings.Contains(caller.String(), c.clientSays) || !strings.Contains(caller.String(), s.Addr()) {
@@ -137,7 +138,7 @@ func TestASilentNodeIsATimeoutNotUnreachable(t *testing.T) {
 			var log testlog.Text
 			c := NewClient(ClientConfig{TLS: config, Log: log.Logger(), DialTimeout: 100 * time.Millisecond, CallTimeout: time.Minute})
 			defer c.Close()
-			if _, err := c.Ping(t.Context(), l.Addr().String(), 0); KindOf(err) != Timeout || log.String() != "" {
+			if _, err := c.Ping(t.Context(), l.Addr().String(), 0); wire.KindOf(err) != wire.Timeout || log.String() != "" {
 				t.Errorf("%s: %v; log %q", name, err, &log)
 			}
 		})

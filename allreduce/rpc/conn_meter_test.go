@@ -5,6 +5,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // pacedListener accepts connections that send at most 4 KiB at a time, with pauses.
@@ -43,7 +45,7 @@ func TestABlobOnASlowLinkDoesNotTimeOut(t *testing.T) {
 	blob := make([]byte, blobChunk+1)
 	for name, copyBlob := range map[string]func(c *Client, addr string) ([]byte, error){
 		"Follow": func(c *Client, addr string) ([]byte, error) {
-			p, err := c.Follow(t.Context(), addr, FollowRequest{}, limit)
+			p, err := c.Follow(t.Context(), addr, wire.FollowRequest{}, limit)
 			return p.Bytes, err
 		},
 		"Part": func(c *Client, addr string) ([]byte, error) {
@@ -53,7 +55,7 @@ func TestABlobOnASlowLinkDoesNotTimeOut(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			handlers := Handlers{
-				Follow: func(context.Context, FollowRequest) (Piece, error) { return Piece{Bytes: blob}, nil },
+				Follow: func(context.Context, wire.FollowRequest) (wire.Piece, error) { return wire.Piece{Bytes: blob}, nil },
 				Part:   func(context.Context, PartRequest) ([]byte, error) { return blob, nil },
 			}
 			slow := pacedListener{listen(t), limit / 50}

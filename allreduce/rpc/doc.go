@@ -88,9 +88,9 @@
 //
 // # Errors
 //
-// [Unreachable] is definite and immediate: the connection was refused or reset. It is never the cached result of an earlier
+// wire.Unreachable is definite and immediate: the connection was refused or reset. It is never the cached result of an earlier
 // failure: a failed connection is discarded, so gRPC's backoff does not apply, and a restarted node is reached immediately.
-// [Timeout] means that no response arrived. [Rejected] means that the node responded with an error. [Refused] means that
+// wire.Timeout means that no response arrived. wire.Rejected means that the node responded with an error. wire.Refused means that
 // authentication failed.
 package rpc
 

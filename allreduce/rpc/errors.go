@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // gRPC metadata keys.
@@ -21,26 +23,26 @@ const (
 )
 
 // classify returns the Error for a failed call. dialErr, of clientConn.dialErr, is more precise than gRPC's status.
-func classify(op, addr string, err, dialErr error, trailer metadata.MD) *Error {
+func classify(op, addr string, err, dialErr error, trailer metadata.MD) *wire.Error {
 	st, _ := status.FromError(err)
-	e := &Error{Op: op, Addr: addr, Kind: Rejected, Message: st.Message()}
+	e := &wire.Error{Op: op, Addr: addr, Kind: wire.Rejected, Message: st.Message()}
 	switch st.Code() {
 	case codes.Unavailable:
-		e.Kind = Unreachable
+		e.Kind = wire.Unreachable
 		if dialErr != nil {
 			e.Message = dialErr.Error()
 		}
 		if errors.As(dialErr, new(*authError)) {
-			e.Kind = Refused
+			e.Kind = wire.Refused
 		} else if timedOut(dialErr) {
-			e.Kind = Timeout
+			e.Kind = wire.Timeout
 		} else if errors.Is(dialErr, net.ErrClosed) {
-			e.Kind = Canceled
+			e.Kind = wire.Canceled
 		}
 	case codes.DeadlineExceeded:
-		e.Kind = Timeout
+		e.Kind = wire.Timeout
 	case codes.Canceled:
-		e.Kind = Canceled
+		e.Kind = wire.Canceled
 	}
 	if g := trailer.Get(generationKey); len(g) == 1 {
 		e.Generation, _ = strconv.ParseUint(g[0], 10, 64) // 0 if that is not a number

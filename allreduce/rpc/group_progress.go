@@ -3,6 +3,8 @@ package rpc
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // groupActivity holds the counters for GroupProgress. Times are results of now, 0 for none. They follow the monotonic clock, so
@@ -62,21 +64,21 @@ func (l *linkActivity) sent(a *groupActivity, frames, n int) {
 }
 
 // Progress returns a snapshot of the group's progress. It is safe for concurrent use.
-func (g *Group) Progress() GroupProgress {
+func (g *Group) Progress() wire.GroupProgress {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.poller.check()
 	a := &g.activity
-	p := GroupProgress{
+	p := wire.GroupProgress{
 		Op: a.op.Load(), Computing: g.machine.Computing() && g.result == nil, BytesIn: a.bytesIn.Load(), BytesOut: a.bytesOut.Load(),
-		Peers: make([]LinkProgress, len(g.links)),
+		Peers: make([]wire.LinkProgress, len(g.links)),
 	}
 	for rank, o := range g.links {
 		if o == nil {
 			continue
 		}
 		q := &p.Peers[rank]
-		*q = LinkProgress{
+		*q = wire.LinkProgress{
 			Linked: true, Up: g.machine.Up(rank), Transport: o.transport, FramesIn: o.activity.framesIn.Load(), FramesOut: o.activity.framesOut.Load(),
 			SendingSince: a.time(o.activity.sendStarted.Load()),
 		}

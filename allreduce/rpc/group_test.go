@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
@@ -727,7 +728,7 @@ func TestProgressShowsAFrozenPeerAndCloseUnblocks(t *testing.T) {
 	for _, n := range []*node{nodes[0], nodes[2]} {
 		n.group.Start(lengthened(n.op(2, streamWindow/2)))
 	}
-	var before Progress
+	var before wire.GroupProgress
 	eventually(t, "a send to the frozen node lasts", func() bool {
 		before = nodes[0].group.Progress()
 		since := before.Peers[1].SendingSince
@@ -764,7 +765,7 @@ func TestProgressShowsAPeerThatHoldsUpAResult(t *testing.T) {
 		clear(op.Vec[:rank*len(op.Vec)]) // and rank 1's is short when packed
 		n.group.Start(op)
 	}
-	var p Progress
+	var p wire.GroupProgress
 	eventually(t, "a payload is stuck", func() bool {
 		p = nodes[0].group.Progress()
 		return len(nodes[0].done) == 0 && p.FramesIn == 4 && p.FramesOut >= 3 // on a busy machine the last one may wait for the quota that op 1 uses

@@ -16,19 +16,20 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
 	"github.com/dlnode/dlnode/internal/net/gate"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
 // Handlers serve calls, each on its own goroutine. ctx is canceled when the caller gives up. A returned error reaches the
 // caller as Rejected, with its text. A nil handler rejects every call.
 type Handlers struct {
-	Deliver  func(ctx context.Context, e Envelope) (receipt []byte, err error)
+	Deliver  func(ctx context.Context, e wire.Envelope) (receipt []byte, err error)
 	Ping     func(ctx context.Context, incarnation uint64) (payload []byte, err error) // must not wait for training
 	Describe func(ctx context.Context) (payload []byte, err error)
 	Status   func(ctx context.Context) (json []byte, err error)
-	Fetch    func(ctx context.Context, r FetchRequest) (blob []byte, err error) // blob must not change afterwards
-	Part     func(ctx context.Context, r PartRequest) (blob []byte, err error)  // likewise; fs.ErrNotExist if the node does not have it
-	Follow   func(ctx context.Context, r FollowRequest) (p Piece, err error)    // likewise
+	Fetch    func(ctx context.Context, r FetchRequest) (blob []byte, err error)        // blob must not change afterwards
+	Part     func(ctx context.Context, r PartRequest) (blob []byte, err error)         // likewise; fs.ErrNotExist if the node does not have it
+	Follow   func(ctx context.Context, r wire.FollowRequest) (p wire.Piece, err error) // likewise
 }
 
 // ServerConfig configures a Server.

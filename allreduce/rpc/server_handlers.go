@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 // service implements the generated interface for a Server. Every rejection carries this node's generation.
@@ -24,7 +25,7 @@ type service struct {
 var errNoHandler = errors.New("this node has no handler for this call")
 
 func (s *service) Deliver(ctx context.Context, m *nodepb.Envelope) (*nodepb.Answer, error) {
-	e := Envelope{From: m.GetFrom(), Payload: m.GetPayload()}
+	e := wire.Envelope{From: m.GetFrom(), Payload: m.GetPayload()}
 	if len(m.GetTrajectory()) != len(e.Trajectory) || len(m.GetView()) != len(e.View) {
 		return nil, s.reject(ctx, errors.New("malformed envelope"))
 	}

@@ -24,6 +24,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/rpc/internal/nodepb"
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
@@ -173,13 +174,16 @@ const tolerance = 3 * time.Second
 func TestNoPeerBlocksACallerBeyondItsDeadline(t *testing.T) {
 	const deadline = 100 * time.Millisecond
 	calls := map[string]func(c *Client, addr string) error{
-		"Deliver":  func(c *Client, addr string) error { _, err := c.Deliver(t.Context(), addr, Envelope{}); return err },
+		"Deliver": func(c *Client, addr string) error {
+			_, err := c.Deliver(t.Context(), addr, wire.Envelope{})
+			return err
+		},
 		"Ping":     func(c *Client, addr string) error { _, err := c.Ping(t.Context(), addr, 0); return err },
 		"Describe": func(c *Client, addr string) error { _, err := c.Describe(t.Context(), addr); return err },
 		"Status":   func(c *Client, addr string) error { _, err := c.Status(t.Context(), addr); return err },
 		"Fetch":    func(c *Client, addr string) error { _, err := c.Fetch(t.Context(), addr, FetchRequest{}); return err },
 		"Follow": func(c *Client, addr string) error {
-			_, err := c.Follow(t.Context(), addr, FollowRequest{}, deadline)
+			_, err := c.Follow(t.Context(), addr, wire.FollowRequest{}, deadline)
 			return err
 		},
 		"Part": func(c *Client, addr string) error {
@@ -355,13 +359,13 @@ func TestNoCallerBlocksAServerBeyondItsDeadline(t *testing.T) {
 		s := Serve(ServerConfig{
 			Listener: listen(t), Local: TCP, GroupWait: limit, AnswerTimeout: limit,
 			Handlers: Handlers{
-				Deliver:  func(ctx context.Context, _ Envelope) ([]byte, error) { return never(ctx) },
+				Deliver:  func(ctx context.Context, _ wire.Envelope) ([]byte, error) { return never(ctx) },
 				Ping:     func(ctx context.Context, _ uint64) ([]byte, error) { return never(ctx) },
 				Describe: never, Status: never,
 				Fetch: func(ctx context.Context, _ FetchRequest) ([]byte, error) { return busy(ctx) },
-				Follow: func(ctx context.Context, _ FollowRequest) (Piece, error) {
+				Follow: func(ctx context.Context, _ wire.FollowRequest) (wire.Piece, error) {
 					b, err := busy(ctx)
-					return Piece{Bytes: b}, err
+					return wire.Piece{Bytes: b}, err
 				},
 				Part: func(ctx context.Context, r PartRequest) ([]byte, error) {
 					if answers {
@@ -431,7 +435,7 @@ func TestACallerThatDoesNotReadTheLastChunkIsDisconnected(t *testing.T) {
 			t.Parallel()
 			s := Serve(ServerConfig{Listener: listen(t), Local: TCP, AnswerTimeout: limit, Handlers: Handlers{
 				Fetch:  func(context.Context, FetchRequest) ([]byte, error) { return much, nil },
-				Follow: func(context.Context, FollowRequest) (Piece, error) { return Piece{Bytes: much}, nil },
+				Follow: func(context.Context, wire.FollowRequest) (wire.Piece, error) { return wire.Piece{Bytes: much}, nil },
 				Part:   func(context.Context, PartRequest) ([]byte, error) { return much, nil },
 			}})
 			t.Cleanup(s.Close)

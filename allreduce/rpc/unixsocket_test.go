@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/net/wire"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
 )
 
@@ -72,7 +73,7 @@ func TestATakenSocketNameLeavesTCP(t *testing.T) {
 	defer s.Close()
 	c := NewClient(ClientConfig{})
 	defer c.Close()
-	if _, err := c.Ping(t.Context(), s.Addr(), 0); KindOf(err) != Rejected {
+	if _, err := c.Ping(t.Context(), s.Addr(), 0); wire.KindOf(err) != wire.Rejected {
 		t.Errorf("over TCP: %v", err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/examples"
 	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/picture"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
@@ -125,7 +126,7 @@ loss: sparse_categorical_crossentropy
 func severalOutputs(t model) (m model, err error) {
 	m = t
 	columns := *m.how.Table
-	columns.Pictures = []dataset.PictureColumn{{Name: "photo", Steps: picture.Steps{Height: 6, Width: 5, Color: "rgb", Filter: "bilinear"}}}
+	columns.Pictures = []tabular.PictureColumn{{Name: "photo", Steps: picture.Steps{Height: 6, Width: 5, Color: "rgb", Filter: "bilinear"}}}
 	m.name, m.how = "table-with-images", &dataset.Preprocess{Table: &columns}
 	m.parts = []dataset.Part{{Name: "photo", Shape: []int{6, 5, 3}}, {Name: "table", Shape: m.input}}
 	m.input = []int{columns.Len()}

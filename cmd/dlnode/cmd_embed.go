@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -164,7 +164,7 @@ func (cmd *embedCommand) eachLine(path string, use func(line int, text string) e
 	if err != nil {
 		return exit(codeData, err)
 	}
-	text, err := dataset.DecodeText(b, cmd.encoding)
+	text, err := source.DecodeText(b, cmd.encoding)
 	if err != nil {
 		return exit(codeData, suggestEncoding(fmt.Errorf("%s: %w", path, err)))
 	}

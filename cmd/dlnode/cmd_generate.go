@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/data/chat"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/family"
 	"github.com/dlnode/dlnode/internal/launch/ui"
@@ -116,7 +116,7 @@ func readTools(path string) (tools string, err error) {
 	}
 	file, err := files.ReadFile(path, files.MaxText)
 	if err == nil {
-		tools, err = dataset.DecodeText(file, "")
+		tools, err = source.DecodeText(file, "")
 	}
 	if err != nil {
 		return "", usage("--tools: %w", err)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tokenizer"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -63,7 +63,7 @@ func trainTokenizer(ctx context.Context, m *Main, paths []string, encoding strin
 		return err
 	}
 	size := 0
-	usual, err := dataset.EachLine(ctx, paths, encoding, filepath.Join(cache, "decoded"), func(line string) {
+	usual, err := source.EachLine(ctx, paths, encoding, filepath.Join(cache, "decoded"), func(line string) {
 		size += len(line)
 		t.Add(line)
 	})

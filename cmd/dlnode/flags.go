@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/dlnode/dlnode/allreduce"
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/charset"
 	"github.com/dlnode/dlnode/internal/format/field"
@@ -148,7 +147,7 @@ func addDateOrderFlag(c *cobra.Command, order *string) {
 
 // suggestEncoding adds a hint about --encoding to the error of a text whose encoding can't be detected.
 func suggestEncoding(err error) error {
-	if errors.Is(err, dataset.ErrEncoding) {
+	if errors.Is(err, charset.ErrUnknown) {
 		err = fmt.Errorf("%w\nFor this command, use the flag, for example: --encoding shift_jis", err)
 	}
 	return err

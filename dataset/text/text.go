@@ -47,7 +47,7 @@ type Options struct {
 
 	Subwords *tokenizer.Tokenizer `yaml:"-" json:"tokenizer,omitempty"` // the tokenizer loaded from Tokenizer
 
-	// Unicode is "NFC" if texts are normalized first with [Normalize], and "" for numerics version 2, which did not normalize. It is
+	// Unicode is "NFC" if texts are normalized first with normalizeForm, and "" for numerics version 2, which did not normalize. It is
 	// not a user setting.
 	Unicode string `yaml:"-" json:"unicode,omitempty"`
 }
@@ -76,7 +76,7 @@ func (o Options) words(text string, f func(string)) {
 		if !o.CharLevel && !plain(o.Filters) { // filter first, since normalization may change the filtered characters: „ becomes "
 			text = replaceAny(text, o.Filters, split)
 		}
-		text, split = Normalize(text), Normalize(split)
+		text, split = normalizeForm(text), normalizeForm(split)
 	}
 	if o.Lower {
 		text = lower(text)

@@ -11,14 +11,14 @@ import (
 // NFC is the value of Options.Unicode for normalized texts.
 const NFC = "NFC"
 
-// Normalize returns the canonical spelling of a text: Unicode NFC, with ASCII quotation marks, dashes, dots and spaces, without
+// normalizeForm returns the canonical spelling of a text: Unicode NFC, with ASCII quotation marks, dashes, dots and spaces, without
 // invisible characters, and with ordinary letters in place of presentation forms.
 //
 // Full NFKC would also turn x² into x2, ½ into three tokens and ① into 1. Unicode Annex 15 advises against it where meaning
 // matters, and neither Keras nor scikit-learn applies it by default. However, text from PDF files and East Asian keyboards
 // contains ligatures (ﬁ) and full-width letters, and a word must get the same id however it was typed. Keras' filters cover only
 // ASCII punctuation, whereas phones and word processors produce “ ” ’ and –.
-func Normalize(s string) string {
+func normalizeForm(s string) string {
 	if plain(s) {
 		return s
 	}

@@ -28,12 +28,12 @@ func TestOneTextHasOneSpelling(t *testing.T) {
 		"a form feed":            "It wasn't \"café-style\":\fa fine 2nd film... No.",
 	}
 	for what, s := range same {
-		if got := Normalize(s); got != text {
+		if got := normalizeForm(s); got != text {
 			t.Errorf("%s: got %q, want %q", what, got, text)
 		}
 	}
 	for _, different := range []string{"می\u200cخواهم", "👩\u200d🎨", "a\nb\tc", "resume", "résumé", "x²", "H₂O", "½ cup", "① 3ª №5", "Henry Ⅷ", "5 ㎏", "™"} {
-		if got := Normalize(different); got != norm.NFC.String(different) {
+		if got := normalizeForm(different); got != norm.NFC.String(different) {
 			t.Errorf("%q became %q", different, got)
 		}
 	}

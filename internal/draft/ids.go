@@ -29,7 +29,7 @@ func hasManyIDs(d subject) bool {
 	return bins >= guess.ManyBins
 }
 
-func idLists(info dataset.Info) []dataset.IDListColumn {
+func idLists(info dataset.Info) []table.IDListColumn {
 	if info.Preprocess == nil || info.Preprocess.Table == nil {
 		return nil
 	}
@@ -38,7 +38,7 @@ func idLists(info dataset.Info) []dataset.IDListColumn {
 
 // listIndex returns the index of an input among the lists of IDs, or -1.
 func listIndex(d subject, p dataset.Part) int {
-	isInput := func(c dataset.IDListColumn) bool { return table.ListInput(c.Name) == p.Name }
+	isInput := func(c table.IDListColumn) bool { return table.ListInput(c.Name) == p.Name }
 	return slices.IndexFunc(idLists(d.Info), isInput)
 }
 

@@ -17,8 +17,8 @@ import (
 
 // Nodes send each other the histograms and images of epochs that one of them missed. An answer is an [eventpb.Past].
 
-// PastName is the name of the payload with histograms and images that nodes exchange.
-const PastName = "tensorboard"
+// pastName is the name of the payload with histograms and images that nodes exchange.
+const pastName = "tensorboard"
 
 // Time limits for requests to other nodes.
 const (
@@ -26,7 +26,7 @@ const (
 	awaitTimeout = 5 * time.Second  // for the requested node to write the epoch
 )
 
-// Past returns the histograms and images of an epoch and of later ones. It serves PastName to other nodes.
+// Past returns the histograms and images of an epoch and of later ones. It serves pastName to other nodes.
 func (w *Writer) Past(ctx context.Context, epoch int64) ([]byte, error) {
 	defer panics.Log(w.cfg.Log, "the TensorBoard writer")
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
@@ -105,7 +105,7 @@ func (w *Writer) backfill(epoch int64, ask bool, isComplete func([]entry) bool) 
 	if ask && !isComplete(w.copied[epoch]) && w.cfg.Ask != nil {
 		w.setAsking(true)
 		ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
-		w.cfg.Ask(ctx, PastName, epoch, func(_ string, answer []byte) bool {
+		w.cfg.Ask(ctx, pastName, epoch, func(_ string, answer []byte) bool {
 			if received := entriesIn(answer); len(received[epoch]) > len(w.copied[epoch]) {
 				w.copied = received
 			}

@@ -66,7 +66,7 @@ func TestANodeCopiesTheHistogramsThatItMissed(t *testing.T) {
 		if from == 3 {
 			old.events.Epoch(epochs[2])
 		}
-		if name != PastName || !use("old", <-received) {
+		if name != pastName || !use("old", <-received) {
 			t.Errorf("the answer about epoch %d is not enough", from)
 		}
 	}

@@ -96,7 +96,7 @@ func (w *Writer) Attach(cfg *train.Config) {
 	hidden := bridge.Of(cfg)
 	hidden.SharePast = append(slices.Clip(hidden.SharePast), func(past *agent.Past) {
 		w.cfg.Ask = past.Ask
-		past.Tell(PastName, w.Past)
+		past.Tell(pastName, w.Past)
 	})
 }
 

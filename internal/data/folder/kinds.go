@@ -154,3 +154,9 @@ func checkLinks(files *archive.Files, extensions []string) error {
 	}
 	return nil
 }
+
+// Ignored reports whether a file is skipped because it is hidden or is a system file, such as a thumbnail cache. Numerics
+// version 2 skips only hidden files.
+func Ignored(name string, version int) bool {
+	return strings.HasPrefix(name, ".") || !numerics.PlainFolders.In(version) && archive.LeftBehind(name)
+}

@@ -88,3 +88,6 @@ func unsupportedError(file []byte) error {
 	}
 	return fmt.Errorf("offset 0: not an image: it starts with % x", file[:min(len(file), 4)])
 }
+
+// IsImage reports whether a file starts like an image, in a supported format or not.
+func IsImage(head []byte) bool { return Look("", head).Name != "" }

@@ -71,7 +71,6 @@ func fold(text []byte) []byte {
 }
 
 // Kin tells which records are duplicates: two records have equal forms, or the form of one record is the form of a prefix of the other.
-// The name is public, as a field of dataset.RecordKeys.
 type Kin struct {
 	Forms  []Key   // the form of each record (see MatchRule.NormalizedKey), or 0; nil if the rule is Unrelated
 	Starts []Start // in the order of their records

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/buffer"
 	"github.com/dlnode/dlnode/internal/format/charset"
 )
 
@@ -113,4 +114,28 @@ func Wide(b *bufio.Reader) (string, error) {
 		return "", nil // other encodings are detected when the text is decoded
 	}
 	return name, nil
+}
+
+// UnicodeText converts a UTF-16 or UTF-32 stream to UTF-8, and returns any other stream unchanged. A stream that needs conversion is
+// read into memory, and must not be longer than limit bytes.
+func UnicodeText(b *bufio.Reader, limit int64) (*bufio.Reader, error) {
+	name, err := Wide(b)
+	if err != nil {
+		return nil, err
+	}
+	if name == "" {
+		return b, nil
+	}
+	whole, err := buffer.AppendAll(nil, io.LimitReader(b, limit+1))
+	if err == nil && int64(len(whole)) > limit {
+		err = fmt.Errorf("the text is encoded in %s and exceeds %d bytes (convert it to UTF-8)", name, limit)
+	}
+	if err == nil {
+		err = buffer.Check(int64(len(whole)))
+	}
+	if err != nil {
+		return nil, err
+	}
+	plain, _, err := charset.Decode(whole, name)
+	return bufio.NewReader(bytes.NewReader(plain)), err
 }

@@ -152,8 +152,10 @@ func (l *Texts) List(ctx context.Context) (all []TextFile, err error) {
 	return all, nil
 }
 
-// EachLine calls use for each line of the texts at paths, and returns the encoding of those that are not Unicode. See
-// dataset.EachLine.
+// EachLine calls use for each line of the given texts, including its line ending. A path is a file, a directory, an
+// archive or a glob pattern. encoding applies to the texts that are not Unicode; if it is empty, it is detected from
+// all of them. EachLine returns the encoding used, or "" if none was given or needed. It may unpack an archive into the
+// directory tmp.
 func EachLine(ctx context.Context, paths []string, encoding, tmp string, use func(line string)) (usual string, err error) {
 	var texts []TextFile
 	for _, path := range paths {

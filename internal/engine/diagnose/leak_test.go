@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/job"
@@ -46,7 +47,7 @@ func TestALeakIsFoundInAnArrayToo(t *testing.T) {
 	for i := range 60 {
 		x, y = append(x, float32(i*i%7), float32(i)), append(y, float32(2*i))
 	}
-	steps := &dataset.Preprocess{Array: &dataset.Array{Features: []dataset.ArrayFeature{{Scale: 1, High: 59}}}}
+	steps := &dataset.Preprocess{Array: &dataset.Array{Features: []tabular.Feature{{Scale: 1, High: 59}}}}
 	data := memory(t, dataset.Info{Name: "npz", Input: []int{2}, Target: 1, Preprocess: steps}, x, y)
 	j, err := job.Parse("job.yaml", []byte("data: synthetic\n"+linear))
 	if err != nil {

@@ -25,7 +25,7 @@ const maxLine = 64 << 20
 // lines reads one text from each non-blank line.
 func (r *Reader) lines(path string, b *bufio.Reader) (err error) {
 	if head := feed.Head(b, b.Size()); !utf8.Valid(head) || slices.Contains(head, 0) { // detection waits for more text
-		if b, err = dataset.UnicodeText(b, maxFile); err != nil {
+		if b, err = source.UnicodeText(b, maxFile); err != nil {
 			return r.skipf(path, "%w", err)
 		}
 	}

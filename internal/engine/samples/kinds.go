@@ -9,6 +9,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/feed"
+	"github.com/dlnode/dlnode/internal/data/picture"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/inference"
@@ -36,11 +37,11 @@ func directoryExtensions(kind string) []string {
 
 // sniff infers the kind of a file from its first bytes.
 func (r *Reader) sniff(b *bufio.Reader) string {
-	head := feed.Head(b, dataset.PictureHead)
+	head := feed.Head(b, picture.HeadBytes)
 	switch trained := trainedOn(r.Preprocessing); {
 	case bytes.HasPrefix(head, []byte("\x93NUMPY")):
 		return source.NPY
-	case dataset.IsPicture(head):
+	case picture.IsImage(head):
 		return source.Image
 	case trained == source.Text || trained == source.CSV:
 		return trained

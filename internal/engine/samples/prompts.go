@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/chat"
 	"github.com/dlnode/dlnode/internal/data/match"
+	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/trait"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 )
@@ -57,7 +58,7 @@ func (r *Reader) promptFiller(header []string) (filler, error) {
 
 // textPrompt returns the tokens of a prompt that is a line or a whole file.
 func (r *Reader) textPrompt(content []byte) ([]int32, error) {
-	text, err := dataset.DecodeText(content, "")
+	text, err := source.DecodeText(content, "")
 	if err == nil && r.encodeText == nil {
 		r.encodeText, err = r.promptEncoder([]string{"prompt"}, "prompt")
 	}

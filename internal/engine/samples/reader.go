@@ -20,6 +20,7 @@ import (
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/feed"
 	"github.com/dlnode/dlnode/internal/data/folder"
+	"github.com/dlnode/dlnode/internal/data/picture"
 	"github.com/dlnode/dlnode/internal/data/source"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/data/trait"
@@ -219,7 +220,7 @@ func (r *Reader) directory(ctx context.Context, dir string) error {
 		if err != nil {
 			return err
 		}
-		ignored := name != "." && (dataset.Ignored(d.Name(), r.Job.Numerics) || artifacts.Is(filepath.ToSlash(name)))
+		ignored := name != "." && (folder.Ignored(d.Name(), r.Job.Numerics) || artifacts.Is(filepath.ToSlash(name)))
 		if d.IsDir() && ignored {
 			return fs.SkipDir
 		}
@@ -253,7 +254,7 @@ func (r *Reader) selects(path, kind string) (bool, error) {
 	if mayBeImage := kind == source.Image || r.Kind == "" && kind == source.CSV && !listed; !mayBeImage || !r.Preprocessing.TakesImages() {
 		return listed, nil
 	}
-	head, err := readFile(path, func(f io.Reader) ([]byte, error) { return io.ReadAll(io.LimitReader(f, dataset.PictureHead)) })
+	head, err := readFile(path, func(f io.Reader) ([]byte, error) { return io.ReadAll(io.LimitReader(f, picture.HeadBytes)) })
 	if err != nil {
 		return false, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/dataset/augment"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/picture"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -43,7 +44,7 @@ func TestCvalStaysInTheRangeOfPixels(t *testing.T) {
 func TestOnlyTheImagesOfARowAreAugmented(t *testing.T) {
 	spec := augment.Default()
 	spec.HorizontalFlip, spec.BrightnessRange = true, augment.Range{0.5, 0.5}
-	images := []dataset.PictureColumn{{Name: "front"}, {Name: "back"}}
+	images := []tabular.PictureColumn{{Name: "front"}, {Name: "back"}}
 	info := dataset.Info{Input: []int{5}, Inputs: []dataset.Part{{Name: "front", Shape: []int{1, 2, 1}}, {Name: "back", Shape: []int{1, 2, 1}}, {Name: "table", Shape: []int{1}}}, Preprocess: &dataset.Preprocess{Table: &dataset.Columns{Pictures: images}}}
 	a, err := newAugmenter(&job.Job{Maths: job.Maths{Augment: &spec}}, info)
 	if err != nil {

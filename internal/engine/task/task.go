@@ -316,7 +316,7 @@ func (t *Task) checkVocabulary(model *nn.Model) error {
 }
 
 // idLists returns the lists of IDs that a preprocessing reads. p may be nil.
-func idLists(p *dataset.Preprocess) []dataset.IDListColumn {
+func idLists(p *dataset.Preprocess) []tabular.IDListColumn {
 	if p == nil || p.Table == nil {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -74,7 +75,7 @@ func TestAVocabularyLargerThanTheEmbeddingIsRejected(t *testing.T) {
 }
 
 func TestATableOfIDsLargerThanTheEmbeddingIsRejected(t *testing.T) {
-	table := &dataset.Columns{IDs: []dataset.IDColumn{{Name: "user"}}, IDBins: 8}
+	table := &dataset.Columns{IDs: []tabular.IDColumn{{Name: "user"}}, IDBins: 8}
 	info := dataset.Info{Name: "csv", Input: []int{1}, Target: 1, Classes: 2}
 	info.Preprocess = &dataset.Preprocess{Table: table}
 	data, err := dataset.NewMemory(info, nil, make([]float32, 4), []float32{0, 1, 0, 1})

@@ -90,7 +90,7 @@ func (e *exporter) input(m *Model, p nn.Input, lo int, how *dataset.Preprocess) 
 }
 
 // normalized normalizes each feature on the last axis of an array.
-func (e *exporter) normalized(x string, features []dataset.ArrayFeature) string {
+func (e *exporter) normalized(x string, features []tabular.Feature) string {
 	var center, scale []float64
 	for _, f := range features {
 		center, scale = append(center, f.Center), append(scale, f.Scale)

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/picture"
+	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/interop/internal/onnxpb"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
@@ -406,7 +407,7 @@ func TestValuesFarFromZeroHaveFloat64Ports(t *testing.T) {
 		input, output string
 	}{{14, 1.7e9, "float64", "float64"}, {14, 100, "float32", "float32"}, {12, 1.7e9, "float32", "float32"}} {
 		array := &dataset.Array{
-			Features: []dataset.ArrayFeature{{Center: c.center, Scale: 17}}, Float64: c.input == "float64",
+			Features: []tabular.Feature{{Center: c.center, Scale: 17}}, Float64: c.input == "float64",
 			Targets: []dataset.Column{{Name: "y", Center: c.center, Scale: 17}},
 		}
 		snap := snapshotOf(t, fmt.Sprint("numerics: ", c.version, model), []int{1}, &dataset.Preprocess{Array: array})

@@ -86,7 +86,7 @@ func (c Client) NodeStatus(ctx context.Context, addr string) (*train.Status, err
 	switch {
 	case network != "":
 		return nil, fmt.Errorf("%w. %s", err, network)
-	case wire.KindOf(err) == rpc.Refused:
+	case wire.KindOf(err) == wire.Refused:
 		return nil, RejectedError{fmt.Errorf("%w (the cluster's secret comes from --secret-file or DLNODE_SECRET)", err)}
 	case wire.KindOf(err) == wire.Unreachable:
 		return nil, fmt.Errorf("%w (use the port of --grpc, which a node logs as grpc=, not the --bind port)", err)

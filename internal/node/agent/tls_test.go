@@ -123,7 +123,7 @@ func TestUnauthenticatedPeersAreRejectedByANodeThatTrains(t *testing.T) {
 		}
 		c := rpc.NewClient(cfg)
 		page, err := c.Status(t.Context(), grpc)
-		if wire.KindOf(err) != rpc.Refused {
+		if wire.KindOf(err) != wire.Refused {
 			t.Errorf("secret %q: status %q, %v", secret, page, err)
 		}
 		c.Close()

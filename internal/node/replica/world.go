@@ -15,7 +15,7 @@ import (
 // World is the machine and the network that a Host runs on.
 //
 // Every method returns at once. An answer comes through the function that was passed, at most once, always after the
-// method has returned, and on the goroutine that owns the Host. Errors of calls to other nodes are *rpc.Error.
+// method has returned, and on the goroutine that owns the Host. Errors of calls to other nodes are *wire.Error.
 type World interface {
 	// Now returns the time, for time limits.
 	Now() time.Time

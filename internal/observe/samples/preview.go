@@ -50,7 +50,7 @@ func imageShape(info dataset.Info) (shape []int, ok bool) {
 }
 
 // row formats the first cells of a table row.
-func row(all []dataset.Cell) string {
+func row(all []tabular.Cell) string {
 	var parts []string
 	for i, c := range all {
 		if i == maxCells {

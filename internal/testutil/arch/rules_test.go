@@ -34,15 +34,16 @@ var layers = map[string]string{
 	"internal/net":  bottom + "allreduce checkpoint",
 	"internal/data": bottom + "dataset",
 
-	"job":              bottom + "nn optim dataset",
-	"internal/recipe":  bottom + "nn dataset job internal/data",
-	"internal/interop": bottom + "nn checkpoint dataset job internal/recipe internal/data/hub internal/data/tabular internal/family",
-	"internal/family":  bottom + "nn checkpoint dataset job internal/recipe internal/interop/weights internal/data",
-	"tune":             bottom + "nn job",
-	"gonumblas":        bottom,
-	".":                "", // the overview
-	"examples":         "",
-	"deploy/k8s":       "",
+	"job":             bottom + "nn optim dataset internal/data/picture",
+	"internal/recipe": bottom + "nn dataset job internal/data",
+	"internal/interop": bottom + "nn checkpoint dataset job internal/recipe internal/family " +
+		"internal/data/column internal/data/hub internal/data/picture internal/data/tabular",
+	"internal/family": bottom + "nn checkpoint dataset job internal/recipe internal/interop/weights internal/data",
+	"tune":            bottom + "nn job",
+	"gonumblas":       bottom,
+	".":               "", // the overview
+	"examples":        "",
+	"deploy/k8s":      "",
 
 	"train/report":      bottom + "checkpoint",
 	"internal/engine":   belowEngine,

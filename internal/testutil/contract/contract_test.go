@@ -219,7 +219,7 @@ func (c *contract) sameSamples(got, want dataset.Dataset) {
 	}
 }
 
-func (c *contract) keys(d dataset.Dataset) dataset.RecordKeys {
+func (c *contract) keys(d dataset.Dataset) record.List {
 	keys, err := dataset.KeysOf(c.Context(), d)
 	check(c.T, err)
 	return keys

@@ -179,7 +179,7 @@ func TestAConductorThatDisconnectsDoesNotBlockOthers(t *testing.T) {
 	s := Sweep{Sizes: []int64{1 << 20}, Kinds: []Kind{Bare}, Time: time.Minute, Rounds: 1, Progress: func(string) {
 		time.AfterFunc(100*time.Millisecond, cancel)
 	}}
-	if _, err := sweep(ctx, all, s, 2); wire.KindOf(err) != rpc.Canceled {
+	if _, err := sweep(ctx, all, s, 2); wire.KindOf(err) != wire.Canceled {
 		t.Errorf("an interrupted run says %v", err)
 	}
 	s.Time, s.Progress = time.Millisecond, func(string) {}
@@ -282,8 +282,8 @@ func TestWhoIsLostIsTheCause(t *testing.T) {
 		want string
 	}{
 		{[]error{failed("a", wire.Rejected, lostB), failed("b", wire.Unreachable, "connection refused"), nil}, "b"},
-		{[]error{failed("a", wire.Rejected, lostB), failed("b", wire.Rejected, "context canceled"), failed("c", rpc.Canceled, "")}, "b"},
-		{[]error{failed("a", rpc.Canceled, ""), nil, failed("c", wire.Rejected, "no memory")}, "c"},
+		{[]error{failed("a", wire.Rejected, lostB), failed("b", wire.Rejected, "context canceled"), failed("c", wire.Canceled, "")}, "b"},
+		{[]error{failed("a", wire.Canceled, ""), nil, failed("c", wire.Rejected, "no memory")}, "c"},
 	} {
 		if err := (*workerError)(nil); !errors.As(cause(c.errs), &err) || err.worker != c.want {
 			t.Errorf("of %v it is %v, want that of %s", c.errs, cause(c.errs), c.want)

@@ -111,7 +111,7 @@ func askAll[T any](ctx context.Context, c *Conductor, n int, requestFor func(ran
 		})
 	}
 	wg.Wait()
-	if i := slices.IndexFunc(errs, func(err error) bool { return wire.KindOf(err) == rpc.Canceled }); i >= 0 && caller.Err() != nil {
+	if i := slices.IndexFunc(errs, func(err error) bool { return wire.KindOf(err) == wire.Canceled }); i >= 0 && caller.Err() != nil {
 		return replies, errs[i] // other workers may have noticed the interruption first, as the end of their group
 	}
 	return replies, cause(errs)
@@ -129,7 +129,7 @@ func cause(errs []error) (first error) {
 		func(rank int) bool {
 			return slices.ContainsFunc(errs, func(err error) bool { return blames(err, rank) })
 		},
-		func(rank int) bool { return wire.KindOf(errs[rank]) != rpc.Canceled },
+		func(rank int) bool { return wire.KindOf(errs[rank]) != wire.Canceled },
 		func(int) bool { return true },
 	} {
 		for rank, err := range errs {
