@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/net/wire"
 )
 
 func TestMain(m *testing.M) {
@@ -213,7 +214,7 @@ func up(t testing.TB, nodes []*node) {
 	t.Helper()
 	for _, n := range nodes {
 		eventually(t, n.id+" is set up", func() bool {
-			return !slices.ContainsFunc(n.group.Progress().Peers, func(p PeerProgress) bool { return p.Linked != p.Up })
+			return !slices.ContainsFunc(n.group.Progress().Peers, func(p wire.LinkProgress) bool { return p.Linked != p.Up })
 		})
 	}
 }

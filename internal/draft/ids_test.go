@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/dataset"
-	table "github.com/dlnode/dlnode/internal/data/tabular"
+	preprocessing "github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
@@ -119,7 +119,7 @@ func logOf(samples int, hasIDs bool) subject {
 	table.Path, table.Target = "log.csv", "clicked"
 	info := dataset.Info{Input: []int{26}, Target: 1, Classes: 2}
 	if hasIDs {
-		columns := &dataset.Columns{IDs: make([]table.IDColumn, 26), IDBins: 1 << 20}
+		columns := &dataset.Columns{IDs: make([]preprocessing.IDColumn, 26), IDBins: 1 << 20}
 		info.Inputs, info.Preprocess = []dataset.Part{{Name: "ids", Shape: info.Input}}, &dataset.Preprocess{Table: columns}
 	}
 	return subject{Name: "log", Data: recipe.Data{Spec: spec, Info: info, Samples: samples}}
