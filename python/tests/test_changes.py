@@ -9,8 +9,8 @@ import keras
 import numpy as np
 import pytest
 from common import assert_same_training, fit, flat, floats, regression
+from dlnode._data._feeder import STOP_STEPS
 from dlnode.keras import TranslationError
-from dlnode.keras._data._feeder import STOP_STEPS
 from keras import callbacks
 
 

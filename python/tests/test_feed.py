@@ -12,9 +12,8 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, hash_of, regression, stack, tokens
-from dlnode._data import _blocks
+from dlnode._data import _blocks, _pace
 from dlnode.keras import DifferenceWarning, ProgramError
-from dlnode.keras._data import _pace
 from keras import callbacks, layers
 from keras.src.legacy.preprocessing.image import ImageDataGenerator
 

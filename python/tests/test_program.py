@@ -12,8 +12,9 @@ import textwrap
 
 import numpy as np
 import pytest
-from dlnode._run import _process
-from dlnode._run._process import Placement, ProgramError, Training, query
+from dlnode._run import _child
+from dlnode._run._child import ProgramError
+from dlnode._run._process import Placement, Training, query
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the tests watch processes in the way of Linux")
 
@@ -23,6 +24,7 @@ FOREIGN = re.compile(r"job\.yaml|\.npy|(?<!\")--[a-z]|dlnode (init|job|train|lau
 PRELUDE = """
 import os, signal, sys, threading
 from pathlib import Path
+from dlnode._run._child import ProgramError
 from dlnode._run._process import *
 
 def until(training, wanted):
@@ -161,7 +163,7 @@ def test_ssh_can_prompt_on_the_terminal_and_ctrl_z_reaches_the_program(tmp_path)
         fcntl.ioctl(0, termios.TIOCSCTTY, 0)
         training = Training(Path.cwd(), Placement(hosts="a"))
         until(training, "event")
-        tell(os.getpgid(training._process._child.pid) == os.tcgetpgrp(0))
+        tell(os.getpgid(training._child.process.pid) == os.tcgetpgrp(0))
         try:
             list(training.reports())
         except ProgramError as error:
@@ -179,7 +181,7 @@ def test_a_forked_child_does_not_keep_the_nodes_alive(tmp_path):
         training = Training(Path.cwd(), Placement())
         until(training, "epoch_state")
         if os.fork():
-            tell(training._process._child.pid)
+            tell(training._child.process.pid)
         signal.pause()
     """
     with script(write_waiting_run(tmp_path), text) as python:
@@ -204,7 +206,7 @@ def test_a_wait_for_disk_space_ends_on_request_and_with_python(tmp_path, nodes, 
     text = f"""
         training = Training(Path.cwd() / "run", Placement(nodes={nodes}))
         tell(next(r["text"] for _, r in training.reports() if "only in memory" in r.get("text", "")))
-        tell(training._process._child.pid)
+        tell(training._child.process.pid)
         sys.stdin.readline()
         training.stop()
         try:
@@ -224,22 +226,22 @@ def test_a_wait_for_disk_space_ends_on_request_and_with_python(tmp_path, nodes, 
 
 def test_close_kills_a_program_that_does_not_end(tmp_path, monkeypatch, capsys):
     stubborn = fake(tmp_path, "dlnode", "exec sleep 1000")
-    monkeypatch.setattr(_process, "executable", lambda: stubborn)
-    monkeypatch.setattr(_process, "_QUIET_SECONDS", 0)
-    monkeypatch.setattr(_process, "_GRACE_SECONDS", 0)
+    monkeypatch.setattr(_child, "executable", lambda: stubborn)
+    monkeypatch.setattr(_child, "_QUIET_SECONDS", 0)
+    monkeypatch.setattr(_child, "_GRACE_SECONDS", 0)
     Training(tmp_path, Placement()).close()
     assert "killing the program" in capsys.readouterr().err
 
 
 def test_an_interrupted_close_kills_the_program(tmp_path, monkeypatch):
     stubborn = fake(tmp_path, "dlnode", "exec sleep 1000")
-    monkeypatch.setattr(_process, "executable", lambda: stubborn)
-    monkeypatch.setattr(_process, "_QUIET_SECONDS", 0)
-    monkeypatch.setattr(_process, "say", lambda _: signal.raise_signal(signal.SIGINT))
+    monkeypatch.setattr(_child, "executable", lambda: stubborn)
+    monkeypatch.setattr(_child, "_QUIET_SECONDS", 0)
+    monkeypatch.setattr(_child, "say", lambda _: signal.raise_signal(signal.SIGINT))
     training = Training(tmp_path, Placement())
     with pytest.raises(KeyboardInterrupt):
         training.close()
-    assert training._process._child.returncode == -signal.SIGKILL
+    assert training._child.process.returncode == -signal.SIGKILL
 
 
 def messages(run, **placement):

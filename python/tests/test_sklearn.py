@@ -301,7 +301,7 @@ def test_a_killed_process_is_replaced(fitted):
 def test_no_call_gets_the_answer_to_an_interrupted_one(fitted, monkeypatch):
     want = fitted.predict_proba(X[:1])
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr(_process._Child, "_read", lambda *_: signal.raise_signal(signal.SIGINT))
+        patch.setattr(_process._Connection, "_read", lambda *_: signal.raise_signal(signal.SIGINT))
         fitted.predict(X[1:2])
     assert_array_equal(fitted.predict_proba(X[:1]), want)
 

@@ -12,7 +12,8 @@ from dlnode._graph._file import as_text
 from dlnode._graph._state import WEIGHT_ROLES, Arrays, Entry, decoded, encoded, stored_name
 from dlnode._json import Json
 from dlnode._refusals import TranslationError
-from dlnode._run._process import INVALID_JOB, ProgramError, query
+from dlnode._run._child import ProgramError
+from dlnode._run._process import INVALID_JOB, query
 from dlnode._run._tensors import load_arrays, save_arrays
 
 

@@ -31,7 +31,7 @@ from typing import Any
 from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._run import _locks
-from dlnode._run._process import ProgramError
+from dlnode._run._child import ProgramError
 
 # This file marks a finished run while its result is handed over, and while the next fit has no run of its own.
 _NEEDED = "needed"

@@ -47,7 +47,7 @@ from dlnode.keras import _versions
 _versions.require_keras()
 
 from dlnode._refusals import DifferenceWarning, TranslationError  # noqa: E402
-from dlnode._run._process import ProgramError  # noqa: E402
+from dlnode._run._child import ProgramError  # noqa: E402
 from dlnode.keras._fit import fit  # noqa: E402
 
 __all__ = ["DifferenceWarning", "ProgramError", "TranslationError", "fit"]

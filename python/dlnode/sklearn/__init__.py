@@ -28,7 +28,8 @@ from sklearn.utils import check_array, check_consistent_length, check_random_sta
 from sklearn.utils.multiclass import check_classification_targets
 from sklearn.utils.validation import check_is_fitted, validate_data
 
-from dlnode._run._process import Placement, ProgramError
+from dlnode._run._child import ProgramError
+from dlnode._run._process import Placement
 from dlnode._run._workspace import Workspace
 from dlnode.sklearn import _frames, _training
 from dlnode.sklearn._process import Client, DataWarning

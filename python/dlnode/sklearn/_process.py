@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import inspect
-import io
 import json
 import os
-import subprocess
-import tempfile
 import threading
 import warnings
 import weakref
 from collections.abc import Callable, Sequence
-from typing import IO, cast
 
 from dlnode._json import Json
-from dlnode._run._process import ProgramError, executable
+from dlnode._run._child import Child
 
 MOST_PROCESSES = 4  # that wait for requests; each holds three open files, and its models
 
@@ -32,22 +28,14 @@ def warn(text: str) -> None:
     warnings.warn(text, DataWarning, stacklevel=level)
 
 
-class _Child:
-    """A running process, which ends with this object. Its pipes have no buffers, which a fork would copy."""
+class _Connection:
+    """A running process, which ends with this object."""
 
     def __init__(self, flags: Sequence[str]) -> None:
         self.flags = flags
-        self._messages = tempfile.TemporaryFile(buffering=0)
-        self.process = subprocess.Popen(
-            [executable(), "frames", *flags],
-            bufsize=0,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=self._messages,
-            start_new_session=True,  # Ctrl-C is meant for Python
-        )
-        self.close = weakref.finalize(self, _end, self.process, self._messages)
-        _children.add(self)
+        self._child = Child(["frames", *flags])
+        self.process = self._child.process
+        self.close = weakref.finalize(self, _end, self._child)
 
     def exchange(self, request: Json, parts: Sequence[bytes]) -> tuple[Json, list[bytearray]]:
         try:
@@ -56,21 +44,19 @@ class _Child:
                 self._write(len(part).to_bytes(8, "little") + part)
             head, *rest = (self._read(self._read_number()) for _ in range(self._read_number()))
         except (BrokenPipeError, EOFError):
-            code = self.process.wait()
-            self._messages.seek(0)
-            raise ProgramError(self._messages.read().decode(errors="replace"), code) from None
+            raise self._child.error() from None
         return json.loads(head), rest
 
     def _write(self, data: bytes) -> None:
         rest = memoryview(data)
         while rest:
-            rest = rest[cast(io.FileIO, self.process.stdin).write(rest) :]
+            rest = rest[self._child.input.write(rest) :]
 
     def _read(self, size: int) -> bytearray:
         data = bytearray(size)
         rest = memoryview(data)
         while rest:
-            count = cast(io.FileIO, self.process.stdout).readinto(rest)
+            count = self._child.output.readinto(rest)
             if not count:
                 raise EOFError
             rest = rest[count:]
@@ -80,9 +66,9 @@ class _Child:
         return int.from_bytes(self._read(8), "little")
 
 
-def _end(process: subprocess.Popen[bytes], messages: IO[bytes]) -> None:
-    with messages, process:
-        process.kill()
+def _end(child: Child) -> None:
+    child.kill()
+    child.close_output()
 
 
 class Client:
@@ -94,7 +80,7 @@ class Client:
     def __init__(self, models: Sequence[bytes] = ()) -> None:
         self._models = models
         self._lock = threading.Lock()
-        self._child: _Child | None = None
+        self._child: _Connection | None = None
         _clients.add(self)
 
     def ask(
@@ -112,7 +98,7 @@ class Client:
             child, self._child = self._child, None
             try:
                 if not child or child.flags != flags or child.process.poll() is not None:
-                    child = _Child(flags)
+                    child = _Connection(flags)
                     check(child.exchange({"do": "load"}, self._models)[0], str)
                 reply, results = child.exchange(request, parts)
             except BaseException:
@@ -166,17 +152,13 @@ def check(reply: Json, reword: Callable[[str], str]) -> None:
 
 
 def _after_fork() -> None:
-    """Leave all processes to the parent. Its other threads, which may hold locks, do not exist here."""
-    for child in _children:
-        child.process.returncode = 0  # so that it is neither killed nor waited for
-        child.close()
+    """Replace the locks, which other threads may hold. Those do not exist here."""
     for client in _clients:
         client._lock = threading.Lock()
     _recent.clear()
 
 
 _recent = _Recent()
-_children: weakref.WeakSet[_Child] = weakref.WeakSet()
 _clients: weakref.WeakSet[Client] = weakref.WeakSet()
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)

@@ -12,7 +12,9 @@ from typing import NamedTuple
 
 from dlnode._json import Json
 from dlnode._messages import say
-from dlnode._run._process import Placement, ProgramError, Training
+from dlnode._run._child import ProgramError
+from dlnode._run._events import End, Epoch, Events, Message
+from dlnode._run._process import Placement
 from dlnode._run._workspace import Run, Workspace
 from dlnode.sklearn._process import Client, check, warn
 from dlnode.sklearn._wording import Wording, is_moot
@@ -81,33 +83,32 @@ def _finish(run: Run, placement: Placement, cache: Path, verbose: bool, reword: 
     if placement.is_remote:
         stop = shlex.join(["dlnode", "stop", str(run.path)])
         say(f"if Python is killed, the machines keep training. To stop them: {stop}")
-    with contextlib.closing(Training(run.path, placement, cache)) as training:
+    with contextlib.closing(Events(run.path, placement, cache=cache)) as events:
         try:
-            result = _follow(training, verbose, placement.is_remote, reword)
+            is_finished = _follow(events, verbose, placement.is_remote, reword)
         except ProgramError as error:
             raise ProgramError(reword(str(error)), error.returncode) from None
         except BaseException:
-            training.stop()  # closing alone would leave other machines training
             with contextlib.suppress(ProgramError):  # the caller gets the first error
-                list(training.reports())
+                events.stop(lambda message: None)  # closing alone would leave other machines training
             raise
-    if not result.get("finished"):
+    if not is_finished:
         raise ProgramError("the run was stopped before its end")
 
 
-def _follow(training: Training, verbose: bool, is_remote: bool, reword: Wording) -> Json:
-    """Show the reports of a run, and return its result."""
-    result: Json = {}
-    for kind, report in training.reports():
-        if kind == "result":
-            result = report
-        elif kind == "event" and report["level"] == "warn":
-            if not is_moot(report["text"]):
-                warn(reword(report["text"]))
-        elif kind == "event" and (verbose or is_remote):
-            say(reword(report["text"]))
-        elif kind == "epoch" and verbose:
-            known = (value for value in report["values"] if value["value"] is not None)
+def _follow(events: Events, verbose: bool, is_remote: bool, reword: Wording) -> bool:
+    """Show the events of a run, and report whether it has finished."""
+    is_finished = False
+    for event in events.read():
+        if isinstance(event, End):
+            is_finished = event.is_finished
+        elif isinstance(event, Message) and event.is_warning:
+            if not is_moot(event.text):
+                warn(reword(event.text))
+        elif isinstance(event, Message) and (verbose or is_remote):
+            say(reword(event.text))
+        elif isinstance(event, Epoch) and verbose:
+            known = (value for value in event.report["values"] if value["value"] is not None)
             values = ", ".join(f"{value['name']} {float(value['value']):.4g}" for value in known)
-            say(f"epoch {report['epoch']}/{report['epochs']}: {values}")
-    return result
+            say(f"epoch {event.report['epoch']}/{event.report['epochs']}: {values}")
+    return is_finished

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from dlnode._run import _checkpoints
-from dlnode._run._process import ProgramError
+from dlnode._run._child import ProgramError
 from dlnode._run._workspace import Run, link_or_copy
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._converted import Converted

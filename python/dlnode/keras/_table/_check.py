@@ -17,7 +17,8 @@ from dlnode._data._store import store_batch
 from dlnode._json import Json
 from dlnode._refusals import Disagreement, TranslationError, warn
 from dlnode._run import _job_file
-from dlnode._run._process import INVALID_JOB, ProgramError, query
+from dlnode._run._child import ProgramError
+from dlnode._run._process import INVALID_JOB, query
 from dlnode.keras import _private, _variables
 from dlnode.keras._data._batches import FIRST_SAMPLES, Batch, for_layers
 from dlnode.keras._data._calls import call_model

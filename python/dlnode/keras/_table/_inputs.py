@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import Iterator
 from typing import Any
 
 import keras
@@ -13,9 +12,8 @@ from keras import layers
 
 from dlnode._json import Json
 from dlnode._refusals import Refusals, TranslationError, require
-from dlnode.keras import _private
-from dlnode.keras._data._calls import MASKS, Call, Trace, is_custom, may_run_in_keras, symbols
-from dlnode.keras._data._leading import to_backend
+from dlnode.keras._data._calls import Call, Trace, is_custom, may_run_in_keras, symbols
+from dlnode.keras._data._leading import replaying, run_call, to_backend
 from dlnode.keras._private import core_ops
 from dlnode.keras._table import _augment, _layers
 from dlnode.keras._table._masks import Masks
@@ -120,16 +118,9 @@ class Inputs:
         """Return a call of the preprocessing that may give another result each time, if there is one."""
         return next((call for call in self.preprocessing if _may_be_random(call, is_training)), None)
 
-    @contextlib.contextmanager
-    def repeating(self) -> Iterator[None]:
+    def repeating(self) -> contextlib.AbstractContextManager[None]:
         """Make the random layers of the preprocessing return what they have in the last call of `arrays`."""
-        results: dict[Any, list[Any]] = {}
-        for call, result in self.results.items():
-            results.setdefault(call.operation, []).append(to_backend(result))
-        with contextlib.ExitStack() as stack:
-            for layer, in_order in results.items():
-                stack.enter_context(_private.returning(layer, in_order))
-            yield
+        return replaying((call, to_backend(result)) for call, result in self.results.items())
 
     def _precompute(self, tensor: Any) -> None:
         has_one_shape = None not in tensor.shape[1:]
@@ -160,13 +151,8 @@ class Inputs:
         """Return the job's inputs for a batch of the model's inputs."""
         values = dict(zip(map(id, self.trace.inputs), x))
         for call in self.preprocessing:
-            arguments = {name: value for name, value in call.arguments.items() if name not in MASKS}
-            if call.is_training and type(call.operation) not in _ONLY_IN_KERAS:
-                arguments["training"] = is_training
-            operands = {id(x): to_backend(self._cast(values[id(x)], call.casts.get(id(x), []))) for x in call.inputs}
-            arguments = keras.tree.map_structure(lambda value, known=operands: known.get(id(value), value), arguments)
-            first = arguments.pop(next(iter(call.arguments)))
-            result = keras.ops.convert_to_numpy(call.operation(first, **arguments))
+            mode = None if type(call.operation) in _ONLY_IN_KERAS else is_training
+            result = run_call(call, values, mode, self._cast)
             if _may_be_random(call, is_training=True):
                 result = self.results[call] = _in_traced_shape(call, result)
             values[id(call.output)] = result

@@ -15,8 +15,8 @@ from keras import layers
 
 from dlnode._refusals import require
 from dlnode.keras import _private
-from dlnode.keras._data._calls import MASKS, Call, Trace, is_custom, may_run_in_keras, symbols, trace_graph
-from dlnode.keras._data._leading import to_backend
+from dlnode.keras._data._calls import Call, Trace, is_custom, may_run_in_keras, symbols, trace_graph
+from dlnode.keras._data._leading import replaying, run_call, to_backend
 from dlnode.keras._objects import own_methods
 
 _LOOKUPS = layers.HashedCrossing, layers.Hashing, layers.IntegerLookup, layers.StringLookup, layers.TextVectorization
@@ -76,7 +76,7 @@ class Front:
         """Return the arrays that the step takes in place of x."""
         values = dict(zip(map(id, self.inputs), keras.tree.flatten(x)))
         for call in self.calls:
-            values[id(call.output)] = _run(call, values, is_training)
+            values[id(call.output)] = run_call(call, values, is_training, _cast)
         return [values[id(tensor)] for tensor in self.passed]
 
     def symbolic_x(self) -> Any:
@@ -90,12 +90,7 @@ class Front:
         def value_of(tensor: Any) -> Any:
             return given[id(tensor)] if id(tensor) in given else _blank(tensor, tensors[0].shape[0])
 
-        results: dict[Any, list[Any]] = {}
-        for call in self.layer_calls:
-            results.setdefault(call.operation, []).append(value_of(call.output))
-        with contextlib.ExitStack() as stack:
-            for layer, in_order in results.items():
-                stack.enter_context(_private.returning(layer, in_order))
+        with replaying((call, value_of(call.output)) for call in self.layer_calls):
             yield keras.tree.map_structure(value_of, self.symbolic_x())
 
 
@@ -112,21 +107,10 @@ def _is_untraceable(call: Call) -> bool:
     return _has(call.operation, _LOOKUPS) or any(tensor.dtype == "string" for tensor in call.inputs)
 
 
-def _run(call: Call, values: dict[int, Any], is_training: bool) -> Any:
-    """Return the result of a call, given the arrays of its inputs by their ids."""
-
-    def operand(value: Any) -> Any:
-        if not isinstance(value, keras.KerasTensor):
-            return value
-        array = values[id(value)]
-        for dtype in call.casts.get(id(value), []):
-            array = array.astype(dtype)
-        return to_backend(array)
-
-    arguments = {name: value for name, value in call.arguments.items() if name not in MASKS}
-    arguments |= {"training": is_training} if call.is_training else {}
-    first, *others = ((name, keras.tree.map_structure(operand, value)) for name, value in arguments.items())
-    return keras.ops.convert_to_numpy(call.operation(first[1], **dict(others)))
+def _cast(array: Any, types: list[str]) -> Any:
+    for dtype in types:
+        array = array.astype(dtype)
+    return array
 
 
 def _blank(tensor: Any, samples: int) -> Any:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from dlnode._data._feeder import Feeder
 from dlnode._json import Json
-from dlnode.keras._data._feeder import Feeder
 
 _LEAST_SECONDS = 5  # of training and waiting, before the rates mean something
 

@@ -7,10 +7,12 @@ other code of the user, and Ctrl-C interrupts any of it.
 from __future__ import annotations
 
 import hashlib
+import itertools
 import math
 import time
-from collections.abc import Iterator
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any, NamedTuple, Protocol
 
 import numpy as np
 
@@ -18,38 +20,61 @@ from dlnode._data import _blocks
 from dlnode._data._blocks import Flags, Layout, Position, Writer
 from dlnode._json import Json
 from dlnode._messages import say
-from dlnode._refusals import TranslationError, warn
-from dlnode._run import _job_file
+from dlnode._refusals import TranslationError, require
 from dlnode._run._workspace import Run, replace_file
-from dlnode.keras import _optimizer, _schedules
-from dlnode.keras._converted import Converted
-from dlnode.keras._data._batches import to_batch
-from dlnode.keras._data._differences import EMPTY_EPOCHS
-from dlnode.keras._data._reader import Reader
+
+STOP_STEPS = 100  # from the batch whose callback stops training to the last batch
+
+
+class Batch(NamedTuple):
+    """A batch as a front end gives it."""
+
+    arrays: dict[str, Any]  # by their names in the job
+    program: bytes = b""  # with its step, if the job lacks that
+
+
+class Batches(Protocol):
+    """The training or the validation data."""
+
+    def epoch(self) -> Iterator[Batch]:
+        """Yield the batches of the next epoch. A TranslationError says what is wrong with one."""
+
+    def skip_epoch(self) -> None:
+        """Pass over an epoch without reading it."""
+
+    def abandon_epoch(self) -> None:
+        """End the running epoch early."""
+
+
+@dataclass
+class Feed:
+    """What a front end feeds to a run."""
+
+    training: Batches | None  # None if the job reads stored data
+    validation: Batches | None
+    epochs: int
+    validates: Callable[[int], bool]  # whether an epoch has a validation
+    rates: Callable[[Position], Iterator[float]]  # of the steps from a position to the end of its epoch
+    columns: list[list[str]]  # the names of the arrays in each column
+    example: dict[str, Any]  # the arrays of any batch
+    allows_nonfinite: bool
+    state_bytes: int  # that a checkpoint writes
 
 
 class Columns(NamedTuple):
     """A batch as the feed stores it."""
 
     arrays: list[Any]
-    program: bytes = b""
-
-
-STOP_STEPS = 100  # from the batch whose callback stops training to the last batch
-
-_SCHEDULED_STEPS = 1000  # whose learning rates are computed at once
+    program: bytes
 
 
 class Feeder:
     """Epochs count from 1, as in the job."""
 
-    def __init__(self, t: Converted, run: Run) -> None:
-        self.t, self.run = t, run
-        self.training = t.training.fed.reader if t.training.fed else None
-        self.validation = t.validation.fed.reader if t.validation and t.validation.fed else None
-        self.largest = int(_job_file.read(run.path / "job.yaml")["feed"]["largest_batch"])
-        self.names = t.column_names()
-        self.empty = [column[:0] for column in self._columns(t.arrays(t.training.first))]
+    def __init__(self, feed: Feed, run: Run) -> None:
+        self.feed, self.run = feed, run
+        self.training, self.validation = feed.training, feed.validation
+        self.empty = [column[:0] for column in self._columns(feed.example)]
         widths = [int(np.prod(column.shape[1:])) for column in self.empty]
         self.layout = Layout(widths, bool(self.training), bool(self.validation))
         self.writer: Writer | None = None  # until `open`
@@ -66,13 +91,10 @@ class Feeder:
         self.is_exhausted = False  # whether the training data has ended for good
         self.samples, self.bytes, self.seconds = 0, 0, 0.0  # that were read, and the time for that
         self._first_batch = run.path / "first-batch"  # it has the hash of the values in that batch
-        self._scheduled: tuple[int, Any] = -1, None  # the number of a chunk of steps, and its learning rates
 
     def open(self) -> None:
         """Continue the feed of the run."""
-        state = sum(4 * int(np.prod(variable.shape)) for variable in self.t.model.optimizer.variables)
-        state += sum(4 * int(np.prod(weight.shape)) for weight in self.t.model.trainable_weights)
-        self.writer = Writer(self.run.path, self.layout, max(_blocks.LEAST_SAVE_BYTES, 2 * state))
+        self.writer = Writer(self.run.path, self.layout, max(_blocks.LEAST_SAVE_BYTES, 2 * self.feed.state_bytes))
         self.position, self.saved_steps = self.writer.position, self.writer.saved_steps
         self.items = self._write_all(self.writer)
 
@@ -95,6 +117,15 @@ class Feeder:
             self.writer.seal()
         return has_read
 
+    def allow_steps_after(self, shown: int) -> None:
+        """Keep the feed so close to the batches that callbacks have seen that their stop has a defined step."""
+        self.last_step = max(self.last_step or 0, shown + STOP_STEPS)
+
+    def has_run_dry(self, steps: int, epochs: int) -> bool:
+        """Report whether the data has ended or failed, and so many steps and whole epochs are all that it had."""
+        has_ended = bool(self.error or self.is_exhausted)
+        return has_ended and steps >= self.written.steps and epochs >= self.written.epoch - 1
+
     def skip(self, epochs: int) -> None:
         """Bring the sources past the epochs of a run that an earlier process has finished."""
         self.position = Position(batches=1, epoch=epochs + 1, is_validating=not self.training)
@@ -103,9 +134,9 @@ class Feeder:
 
     # Resuming
 
-    def _phases(self) -> Iterator[tuple[int, bool, Reader]]:
+    def _phases(self) -> Iterator[tuple[int, bool, Batches]]:
         """Yield each epoch with each of its fed sources, and whether that is the one for validation."""
-        for epoch in range(1, len(self.t.epochs.numbers) + 1):
+        for epoch in range(1, self.feed.epochs + 1):
             if self.training:
                 yield epoch, False, self.training
             if self.validation:
@@ -117,7 +148,7 @@ class Feeder:
         for epoch, validates, reader in self._phases():
             if (epoch, validates) >= (at.epoch, at.is_validating):
                 return
-            if validates and not self._validates(epoch):
+            if validates and not self.feed.validates(epoch):
                 continue
             if is_repeating is False:
                 reader.skip_epoch()
@@ -155,22 +186,22 @@ class Feeder:
         except _SourceError as failure:
             self.error = failure.error
 
-    def _write_phase(self, writer: Writer, epoch: int, validates: bool, reader: Reader) -> Iterator[bool]:
+    def _write_phase(self, writer: Writer, epoch: int, validates: bool, reader: Batches) -> Iterator[bool]:
         """Write the training or the validation batches of an epoch, apart from those that the feed has already."""
         kind = Flags.VALIDATES if validates else Flags.HAS_RATE
-        if validates and not self._validates(epoch):
+        if validates and not self.feed.validates(epoch):
             writer.append(self.empty, kind | Flags.IS_LAST)
             return
         skipped = writer.position.in_epoch
-        rate = writer.position.rate if skipped else _optimizer.current_rate(self.t.model.optimizer)
-        if self.t.callbacks.plateau:  # the job lowers the first rate itself
-            rate = writer.position.rate or rate
+        rates = itertools.repeat(0.0) if validates else self.feed.rates(writer.position)
 
         def write(columns: Columns, flags: int = 0) -> None:
             if writer.position.batches == 0 or validates and not self.training and not self._first_batch.exists():
                 replace_file(self._first_batch, _digest(columns))
-            own_rate = 0 if validates else self._rate(writer.position.steps, rate)
-            writer.append(columns.arrays, kind | flags, own_rate, columns.program)
+            if not 0 <= (rate := next(rates)) < math.inf:
+                step = writer.position.steps
+                raise ValueError(f"the learning rate of step {step} is {rate} (want a finite number of at least 0)")
+            writer.append(columns.arrays, kind | flags, rate, columns.program)
 
         held = None  # only the next batch shows whether this one is the last
         try:
@@ -194,62 +225,28 @@ class Feeder:
         else:
             self.is_exhausted = True
 
-    def _validates(self, epoch: int) -> bool:
-        return self.t.epochs.validates(self.t.epochs.numbers[epoch - 1])
-
-    def _rate(self, step: int, constant: float | None) -> float:
-        rate = self._scheduled_rate(step) if _optimizer.has_schedule(self.t.model.optimizer) else float(constant or 0)
-        if not 0 <= rate < math.inf:
-            raise ValueError(f"the learning rate of step {step} is {rate} (want a finite number of at least 0)")
-        return rate
-
-    def _scheduled_rate(self, step: int) -> float:
-        optimizer = self.t.model.optimizer
-        chunk, index = divmod(step, _SCHEDULED_STEPS)
-        if chunk != self._scheduled[0]:
-            steps = self.run.optimizer_step + chunk * _SCHEDULED_STEPS + np.arange(_SCHEDULED_STEPS)
-            self._scheduled = chunk, _schedules.scheduled_rates(optimizer, steps)
-        return float(self._scheduled[1][index])
-
     # Reading
 
-    def _read(self, reader: Reader, validates: bool) -> Iterator[Columns]:
-        """Yield the batches of a source's next epoch. If that has none, yield those of the epoch after it."""
+    def _read(self, reader: Batches, validates: bool) -> Iterator[Columns]:
+        """Yield the batches of a source's next epoch."""
         name = "validation_data" if validates else "x"
         try:
-            for is_second in False, True:
-                has_batches = False
-                for element in reader.epoch():
-                    if is_second and not has_batches:
-                        warn(EMPTY_EPOCHS)
-                    has_batches = True
-                    if columns := self._convert(element, validates):
-                        yield columns
-                if has_batches:
-                    return
+            for batch in reader.epoch():
+                yield self._convert(batch, validates)
         except TranslationError as error:
             raise _SourceError(ValueError(f"a later batch of {name}: {error.parts[0]}")) from None
         except Exception as error:
             raise _SourceError(error) from None
 
-    def _convert(self, element: Any, validates: bool) -> Columns | None:
-        """Return a batch as the feed stores it, or None if it has no samples."""
-        batch = to_batch(element)
-        if batch.size == 0:
-            return None
-        if batch.size > self.largest:
-            remedy = "make the first batches as large as any, or pass microbatch= with the size of the largest"
-            raise TranslationError(f"it has {batch.size} samples, but the run has room for {self.largest}; {remedy}")
-        arrays, program = self.t.for_feed(batch, is_training=not validates)
-        columns = self._columns(arrays)
-        if any(len(column) != batch.size for column in columns):
-            raise TranslationError("its arrays have different numbers of samples")
-        self.samples += 0 if validates else batch.size
+    def _convert(self, batch: Batch, validates: bool) -> Columns:
+        columns = self._columns(batch.arrays)
+        require(len(set(map(len, columns))) == 1, "its arrays have different numbers of samples")
+        self.samples += 0 if validates else len(columns[0])
         self.bytes += sum(column.nbytes for column in columns)
-        return Columns(columns, program)
+        return Columns(columns, batch.program)
 
     def _columns(self, arrays: Json) -> list[Any]:
-        parts = ([_column(arrays[name], self.t.ALLOWS_NONFINITE) for name in names] for names in self.names)
+        parts = ([_column(arrays[name], self.feed.allows_nonfinite) for name in names] for names in self.feed.columns)
         return [some[0] if len(some) == 1 else np.concatenate(some, axis=1, dtype="float32") for some in parts]
 
 

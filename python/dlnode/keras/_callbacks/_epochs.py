@@ -1,0 +1,258 @@
+"""Shows the epochs of a run to the callbacks, and gives the model the states that they need.
+
+The callbacks that have become fields of the job are called too, so that they print and record what they do in Keras.
+The epochs that an earlier process has trained are replayed from the history in a checkpoint.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import keras
+import numpy as np
+
+from dlnode._json import Json
+from dlnode._refusals import warn
+from dlnode._run import _checkpoints
+from dlnode._run._workspace import Run
+from dlnode.keras import _optimizer, _private
+from dlnode.keras._callbacks import _changes, _logs
+from dlnode.keras._callbacks._batch_logs import BatchLogs
+from dlnode.keras._callbacks._hooks import Hooks
+from dlnode.keras._callbacks._progress import Progress
+from dlnode.keras._callbacks._roles import minimizes
+from dlnode.keras._callbacks._weights import Weights
+from dlnode.keras._converted import Converted
+from dlnode.keras._objects import describe
+
+_IMPURE_SCHEDULER = "the function of LearningRateScheduler has given another rate than it did before training"
+_UNREPEATED = (
+    "the callbacks do not see epochs 1 to {} again. If they change the data, "
+    "they must derive it from the number of the epoch in on_epoch_begin"
+)
+
+
+class EpochCallbacks:
+    """Epochs count from 1, as in the job. `show_batches` shows the queued batches, and takes `is_loaded`."""
+
+    def __init__(
+        self,
+        t: Converted,
+        run: Run,
+        hooks: Hooks,
+        progress: Progress,
+        batches: BatchLogs,
+        show_batches: Callable[[bool], None],
+    ) -> None:
+        self.t, self.run, self.hooks, self.progress = t, run, hooks, progress
+        self.batches, self.show_batches = batches, show_batches
+        self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
+        self.weights = Weights(t, run, hooks, progress.say)
+        self.rates = t.epoch_rates(run.optimizer_step) if t.callbacks.scheduler else []
+        self.ended = 0  # the number of epochs whose end the callbacks have seen
+        self.logs: dict[str, Any] = {}  # of the last of those
+        self.original_logs: dict[str, Any] = {}  # the same, before callbacks have changed them
+        self.amendments = _logs.Amendments(run.path)
+        self.changes: set[str] = set()  # by callbacks, that this run cannot follow
+        self.is_altered = False  # whether an observer has replaced the final weights
+        self.is_resuming = False  # whether the callbacks have yet to reach the epoch in which the run is
+        self.has_warned = False  # of changed logs
+
+    @property
+    def begun(self) -> int:
+        """The number of epochs whose beginning the callbacks have seen."""
+        return self.hooks.begun - self.numbers.start + 1
+
+    def resume(self, epoch: int) -> None:
+        """Bring the callbacks to the start of the epoch in which a resumed run is, once a checkpoint shows the way."""
+        if any(self.run.path.glob("checkpoints/epoch-states/epoch-*")):
+            return
+        start: dict[str, Any] = {"history": [], "next": "update"}
+        checkpoint, meta = next(_checkpoints.newest_first(self.run.path), (None, start))
+        history = self._epochs_of(meta)
+        is_ending = meta["next"] == "evaluate" or meta.get("feed", {}).get("pauses") and not meta["epoch_samples"]
+        history = history[:-1] if is_ending else history
+        if len(history) != epoch - 1:
+            return
+        self.is_resuming = False
+        self._catch_up(history)
+        if checkpoint and self.callbacks.needs_weights:
+            with contextlib.suppress(FileNotFoundError):  # it was just pruned, so the next epoch brings the weights
+                self.weights.recover_best(checkpoint, self.ended)
+                self.weights.load(checkpoint)
+        self.begin(epoch, is_observed=True)
+        self.hooks.accept_changes()  # an earlier process has made the same ones
+        if history and self.t.request.fed_kinds and self.callbacks.has_custom_code:
+            warn(_UNREPEATED.format(self.numbers[epoch - 1]))
+
+    def end_without_state(self, report: Json) -> None:
+        """Handle the end of an epoch whose weights no callback needs."""
+        epoch = report["epoch"]
+        if epoch > self.ended + 1:  # the run was resumed; if its checkpoint lacks these epochs, the result has them
+            _, meta = next(_checkpoints.newest_first(self.run.path), (None, {"history": []}))
+            self._catch_up([e for e in self._epochs_of(meta)[: epoch - 1] if len(e["values"]) >= len(report["values"])])
+        if epoch == self.ended + 1:
+            self._end(report, is_observed=True)
+        else:
+            self.progress.record(epoch, report["step"])
+            self.progress.end(epoch, self._logs(report))
+
+    def end_with_state(self, state: Path) -> None:
+        """Show the callbacks the state at the end of an epoch, and collect their changes."""
+        history = self._epochs_of(_checkpoints.meta(state))
+        if len(history) <= self.ended:
+            return
+        first = len(history) - 1  # of the epochs that end in this round of local steps
+        while first > self.ended and history[first - 1].get("within_round"):
+            first -= 1
+        self._catch_up(history[:first])
+        self.weights.recover_best(state, self.ended)
+        if first + 1 > self.begun:  # the run was resumed, and an earlier process has made the changes of this hook
+            self.begin(first + 1, is_observed=True)
+            self.hooks.accept_changes()
+        self.is_resuming = False
+        self.show_batches(False)
+        self.batches.require_unchanged()
+        self.weights.load(state)
+        for epoch in history[first:]:
+            self.hooks.hashes[self.numbers[epoch["epoch"] - 1]] = _checkpoints.model_sha256(state)
+            self._end(epoch, is_observed=True)
+            self.weights.keep_if_best(state, epoch["epoch"])
+        self._collect_changes()
+
+    def _collect_changes(self) -> None:
+        changes = self.hooks.take_changes()
+        if _changes.WEIGHTS in changes:
+            self.hooks.hashes[self.numbers[self.ended - 1]] = None
+        if self.hooks.is_stopped or self.begun == self.ended:  # no epoch follows
+            self.is_altered = bool(changes & {_changes.WEIGHTS, _changes.OPTIMIZER, _changes.VARIABLES})
+        elif changes != {_changes.RATE} or not self.t.epochs.is_fed or self.callbacks.plateau:
+            self.changes = changes  # otherwise the feed has the new rate
+
+    def repeat_last(self, result: Json) -> None:
+        """Show the last epoch of a finished run to the observers again, so that they repeat their changes."""
+        self.hooks.admit_observers()
+        self.hooks.accept_changes()
+        self.end_with_state(self.run.path / result["checkpoint"])
+
+    def _epochs_of(self, meta: Json) -> list[Json]:
+        """Return the epochs of a checkpoint, in the form of reports."""
+        epochs: list[Json] = meta["history"] or []
+        names = self.t.job_scalars + [f"val_{name}" for name in self.t.job_scalars]
+        for epoch in epochs:
+            values = epoch["train"] + epoch.get("validation", [])
+            epoch["values"] = [{"name": name, "value": value} for name, value in zip(names, values)]
+        return epochs
+
+    def _catch_up(self, history: list[Json]) -> None:
+        """Show the epochs of an earlier process, whose weights are gone, to the callbacks that read only logs."""
+        for epoch in history[self.ended :]:
+            self._end(epoch, is_observed=False)
+            for saver in self.callbacks.observers:  # a worse model must not replace the best one
+                if isinstance(saver, keras.callbacks.ModelCheckpoint) and saver.monitor in self.logs:
+                    path = _private.checkpoint_path(saver, self.numbers[self.ended - 1], self.logs)
+                    if Path(path).exists():
+                        known = [value for value in (saver.best, self.logs[saver.monitor]) if value is not None]
+                        saver.best = min(known) if minimizes(saver) else max(known)
+
+    def _logs(self, report: Json) -> dict[str, Any]:
+        return self.training_logs(report) | {f"val_{key}": log for key, log in self._validation_logs(report).items()}
+
+    def training_logs(self, report: Json) -> dict[str, Any]:
+        return self.t.logs({value["name"]: float(value["value"]) for value in report["values"] or ()})
+
+    def _validation_logs(self, report: Json) -> dict[str, Any]:
+        """Return the logs of an epoch's validation, without their prefix."""
+        if not self.t.epochs.validates(self.numbers[report["epoch"] - 1]):
+            return {}
+        named = ((value["name"], float(value["value"])) for value in report["values"] or ())
+        return self.t.logs({name[4:]: value for name, value in named if name.startswith("val_")}, is_validation=True)
+
+    def begin(self, epoch: int, is_observed: bool) -> None:
+        if epoch > self.begun and self.callbacks.sets_rate and epoch - 1 in self.progress.ends:
+            step = self.run.optimizer_step + self.progress.ends[epoch - 1]
+            _optimizer.set_iterations(self.model.optimizer, step)  # a scheduler may read it
+        self.hooks.begin_epoch(self.numbers[epoch - 1], is_observed)
+
+    def _end(self, report: Json, is_observed: bool) -> None:
+        epoch, listeners, optimizer = report["epoch"], self.hooks.listening(is_observed), self.model.optimizer
+        self.begin(epoch, is_observed)
+        self.progress.record(epoch, report["step"])
+        if self.callbacks.plateau:
+            optimizer.learning_rate = report["learning_rate"]
+        elif self.callbacks.scheduler and not self.hooks.has_set_rate:
+            planned = self.rates[epoch - 1]
+            if not math.isclose(_optimizer.current_rate(optimizer), planned, rel_tol=1e-5, abs_tol=1e-37):
+                raise RuntimeError(_IMPURE_SCHEDULER)
+        if is_observed and self.batches.queue:
+            with self.hooks.noting_scalars():  # a change for the last batch is one between two epochs
+                self.show_batches(True)
+        self.logs, validated = self._logs(report), self._validation_logs(report)
+        self.t.show_in_metrics(validated or self.logs)  # as in Keras, validation resets the metrics
+        if validated:
+            self.hooks.call(listeners, "on_test_begin", {})
+            with self.hooks.noting_scalars():
+                self.batches.show_validation(epoch)
+            self.hooks.call(listeners, "on_test_end", validated)
+        self.model.stop_training = self.hooks.is_stopped
+        self._call_epoch_end(listeners, epoch, is_observed)
+        self.ended = epoch
+        if is_observed:
+            self.progress.end(epoch, self.logs)
+            if epoch < len(self.numbers) and not self.model.stop_training:
+                self.begin(epoch + 1, is_observed)
+                self.progress.begin(epoch + 1)
+
+    def _call_epoch_end(self, listeners: list[Any], epoch: int, is_observed: bool) -> None:
+        """Pass the logs from one callback to the next. Each may change them."""
+        stopping, stops_in_python = self.callbacks.stopping, self.callbacks.stops_in_python
+        given, at_stopping = dict(self.logs), {}
+        self.original_logs = given
+        if not is_observed:
+            self.logs |= self.amendments.of(epoch, is_for_stopping=False)
+        for callback in listeners:
+            logs = self.logs
+            if callback is stopping and not is_observed:
+                logs = logs | given | self.amendments.of(epoch, is_for_stopping=True)
+            if callback is stopping:
+                at_stopping = dict(logs)
+            if callback is self.callbacks.plateau or callback is stopping and not stops_in_python:
+                self._warn_if_changed(callback, given, logs)
+            self.hooks.call([callback], "on_epoch_end", self.numbers[epoch - 1], logs)
+            if callback is stopping and stops_in_python and is_observed:
+                self.hooks.is_stopped |= self.model.stop_training
+        if is_observed and self.callbacks.observers:
+            rate = _optimizer.current_rate(self.model.optimizer) if self.hooks.has_set_rate else None
+            self.amendments.add(epoch, given, at_stopping, self.logs, rate)
+        elif not is_observed and (rate := self.amendments.rate_after(epoch)) is not None:
+            self.model.optimizer.learning_rate = rate
+
+    def _warn_if_changed(self, callback: Any, given: Json, logs: Json) -> None:
+        """Warn once if a callback that the job imitates gets another value than the job has."""
+        key = callback.monitor
+        if key in given and not self.has_warned and not np.isclose(logs.get(key, np.inf), given[key], equal_nan=True):
+            self.has_warned = True
+            warn(f"a callback has changed logs[{key!r}], but dlnode's {describe(callback)} uses the original value")
+
+    def finish(self, result: Json) -> None:
+        """Give the model the result of the run, and end the training for the callbacks."""
+        checkpoint, hooks = self.run.path / result["checkpoint"], self.hooks
+        self._catch_up(self._epochs_of(_checkpoints.meta(checkpoint)))
+        self.weights.recover_best(checkpoint, self.ended)
+        if not self.is_altered:
+            self.weights.load(checkpoint)
+        self.is_altered |= self.weights.apply_averages()
+        sha256 = None if self.is_altered else result["model_sha256"]
+        stopping = self.callbacks.stopping
+        for callback in hooks.listeners or ():
+            hooks.call([callback], "on_train_end", self.original_logs)
+            if callback is stopping and stopping.best_weights is not None:  # it has just restored these
+                is_restored_by_job = not (result["stopped"] or self.callbacks.stops_in_python or self.is_altered)
+                sha256 = sha256 if is_restored_by_job else hooks.hashes.get(stopping.best_epoch)
+                hooks.watch.remember_model()
+        is_altered = not self.is_altered and hooks.watch.values and _changes.WEIGHTS in hooks.watch.model_changes()
+        self.callbacks.history.model_sha256 = None if is_altered else sha256
