@@ -35,7 +35,13 @@ func TestPackages(t *testing.T) {
 		tryDeb(t, src, filepath.Join(out, "dlnode_"+src.version+"_"+runtime.GOARCH+".deb"))
 	})
 	t.Run("image", func(t *testing.T) { tryImage(t, filepath.Join(out, "dlnode_"+src.version+"_image.tar")) })
-	t.Run("wheel", func(t *testing.T) { tryWheel(t, src, "--find-links", out, "dlnode") })
+	t.Run("wheel", func(t *testing.T) {
+		wheels, err := filepath.Glob(filepath.Join(out, "*.whl"))
+		if err != nil || len(wheels) != 1 {
+			t.Fatalf("got the wheels %v (%v), want one", wheels, err)
+		}
+		tryWheel(t, src, wheels[0])
+	})
 	t.Run("source", func(t *testing.T) { tryWheel(t, src, src.root) })
 	t.Run("sums", func(t *testing.T) { command(t, out, "sha256sum", "-c", "--quiet", "SHA256SUMS") })
 	t.Run("again", func(t *testing.T) {
@@ -89,13 +95,14 @@ func tryDeb(t *testing.T, src *source, path string) {
 	}
 }
 
-// tryWheel installs the wheel in dist into a new virtual environment.
+// tryWheel installs a wheel or a checkout into a new virtual environment, with the dependencies from pip's index.
 func tryWheel(t *testing.T, src *source, what ...string) {
 	env := t.TempDir()
 	if out, err := exec.Command("python3", "-m", "venv", env).CombinedOutput(); err != nil {
 		t.Skipf("needs python3 with venv: %v\n%s", err, out)
 	}
-	command(t, env, "bin/pip", append([]string{"install", "--no-index"}, what...)...)
+	command(t, env, "bin/pip", append([]string{"install"}, what...)...)
+	command(t, env, "bin/python", "-c", "import dlnode._data._feeder, dlnode._graph.hlo._convert, dlnode._run._probe")
 	installed := strings.TrimSpace(command(t, env, "bin/python", "-c", "import dlnode; print(*dlnode.__path__)"))
 	command(t, src.root, "diff", "-r", "-x", "__pycache__", "python/dlnode", installed)
 	for _, line := range [][]string{{"bin/dlnode", "version"}, {"bin/python", "-m", "dlnode", "version"}} {

@@ -29,7 +29,7 @@ from captured import (
 )
 from common import stack
 from dlnode._graph._loops import STATED_BOUND
-from dlnode._graph.hlo._wire import Message
+from dlnode._graph.hlo import _proto
 from dlnode.keras import TranslationError
 from dlnode.keras._traced import _capture, _probe
 from dlnode.keras._traced._capture import Captured
@@ -196,11 +196,18 @@ def test_a_random_crop_is_traced() -> None:
     assert_same_gradients(model, (floats(5, 6, 1), floats(2), None))
 
 
-def test_varints_of_all_lengths_are_read() -> None:
-    packed = bytes([0, 0x7F, 0x80, 1, *[0xFF] * 9, 1])
-    message = Message(bytes([1 << 3 | 2, len(packed)]) + packed)
-    assert message.integers(1) == [0, 127, 128, -1]
-    assert message.integer_array(1).astype("int64").tolist() == [0, 127, 128, -1]
+def test_the_subset_of_hlo_has_the_fields_of_xla() -> None:
+    xla = pytest.importorskip("tensorflow.compiler.xla.service.hlo_pb2")
+    pairs, seen = [(_proto.HloModuleProto.DESCRIPTOR, xla.HloModuleProto.DESCRIPTOR)], set()
+    for own, whole in pairs:
+        seen.add(own.name)
+        for field in own.fields:
+            original = whole.fields_by_name[field.name]
+            assert field.number == original.number, field.full_name
+            assert field.type == field.TYPE_BYTES or field.is_repeated == original.is_repeated, field.full_name
+            if field.message_type and field.message_type.name not in seen:
+                pairs.append((field.message_type, original.message_type))
+    assert seen == _proto.MESSAGES.keys()
 
 
 # Steps and their state

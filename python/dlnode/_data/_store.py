@@ -19,7 +19,6 @@ from dlnode._refusals import require
 
 Arrays = dict[str, Any]  # the job's inputs, targets and weights for some samples
 
-_HEADER_BYTES = 256
 _REPORT_SECONDS = 10
 _KEY = np.dtype("S16")  # the hash of a sample
 
@@ -65,7 +64,12 @@ class _Column:
         self.shape, self.dtype = like.shape[1:], like.dtype
         self.row_bytes = math.prod(self.shape) * self.dtype.itemsize
         self.file = path.open("w+b")
-        self.file.seek(_HEADER_BYTES)
+        self._write_header(rows=0)
+        self.header_bytes = self.file.tell()  # NumPy leaves room for any number of rows
+
+    def _write_header(self, rows: int) -> None:
+        header = {"descr": self.dtype.str, "fortran_order": False, "shape": (int(rows), *self.shape)}
+        np.lib.format.write_array_header_1_0(self.file, header)
 
     def append(self, rows: Any) -> None:
         require(rows.dtype != object, "strings need a layer such as TextVectorization or StringLookup")
@@ -76,19 +80,17 @@ class _Column:
     def reorder(self, order: Any) -> None:
         with self.file as old:
             self.file = self.path.with_suffix(".sorted").open("w+b")
-            self.file.seek(_HEADER_BYTES)
+            self.file.seek(self.header_bytes)
             for row in order:
-                old.seek(_HEADER_BYTES + int(row) * self.row_bytes)
+                old.seek(self.header_bytes + int(row) * self.row_bytes)
                 self.file.write(old.read(self.row_bytes))
 
     def finish(self, rows: int) -> None:
         """Keep the first rows, and write the header."""
-        header = repr({"descr": self.dtype.str, "fortran_order": False, "shape": (rows, *self.shape)})
-        start = np.lib.format.magic(1, 0) + (_HEADER_BYTES - 10).to_bytes(2, "little") + header.encode()
         with self.file:
-            self.file.truncate(_HEADER_BYTES + rows * self.row_bytes)
+            self.file.truncate(self.header_bytes + rows * self.row_bytes)
             self.file.seek(0)
-            self.file.write(start.ljust(_HEADER_BYTES - 1) + b"\n")
+            self._write_header(rows)
         Path(self.file.name).replace(self.path)
 
 

@@ -13,6 +13,9 @@ from dlnode._run._workspace import replace_file
 
 WEIGHTS = "start.safetensors"
 
+_COMMENT = "# Written by dlnode's Python package. Its paths are relative to this directory."
+_MODEL = "\nmodel:\n"
+
 
 def encode(value: Any) -> str:
     """Return JSON, which is also YAML. The value may contain NumPy's numbers and Keras' own sequences."""
@@ -20,22 +23,23 @@ def encode(value: Any) -> str:
 
 
 def write_job(path: Path, job: Json, origins: dict[str, str]) -> None:
-    lines = ["# Written by dlnode.keras.fit. Its paths are relative to this directory."]
-    lines += [f"{name}: {encode(value)}" for name, value in job.items() if name != "model"]
-    lines += ["model:"] if "model" in job else []
+    """Write a line of JSON for each field, and for each layer with its origin as a comment."""
+    layers = []
     for layer in job.get("model", ()):
         ((kind, fields),) = layer.items()
-        lines.append(f"  - {kind}: {encode(fields)} # {origins[fields['name']]}")
-    replace_file(path, "\n".join(lines) + "\n")
+        layers.append(f"  - {kind}: {encode(fields)} # {origins[fields['name']]}\n")
+    fields = {name: value for name, value in job.items() if name != "model"}
+    _write(path, fields, "".join([_MODEL, *layers]) if "model" in job else "\n")
 
 
-def set_field(path: Path, name: str, value: Any) -> None:
-    """Set a field in a file that `write_job` has written."""
-    lines = path.read_text(encoding="utf-8").splitlines(keepends=True)
-    if name not in read(path):
-        lines.insert(1, f"{name}:")
-    lines = [f"{name}: {encode(value)}\n" if line.startswith(f"{name}:") else line for line in lines]
-    replace_file(path, "".join(lines))
+def update(path: Path, **fields: Any) -> None:
+    """Set some fields in a file that `write_job` has written."""
+    _, heading, layers = path.read_text(encoding="utf-8").partition(_MODEL)
+    _write(path, read(path) | fields, heading + layers or "\n")
+
+
+def _write(path: Path, fields: Json, rest: str) -> None:
+    replace_file(path, "\n".join([_COMMENT, *(f"{name}: {encode(value)}" for name, value in fields.items())]) + rest)
 
 
 def read(path: Path) -> Json:

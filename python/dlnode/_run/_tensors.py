@@ -1,50 +1,35 @@
-"""Writes and reads safetensors files of NumPy arrays, with all element types of the format."""
+"""Writes and reads safetensors files of NumPy arrays."""
 
 from __future__ import annotations
 
-import json
-import math
-from collections.abc import Mapping
+import os
+import re
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 import numpy as np
-
-_CODES = {
-    "bool": "BOOL",
-    "int8": "I8",
-    "int32": "I32",
-    "int64": "I64",
-    "uint8": "U8",
-    "uint32": "U32",
-    "uint64": "U64",
-    "float32": "F32",
-    "float64": "F64",
-}
-_DTYPES = {code: np.dtype(name).newbyteorder("<") for name, code in _CODES.items()}
+import safetensors
+import safetensors.numpy
 
 
 def save_arrays(path: Path, arrays: Mapping[str, Any]) -> None:
-    header, end = {}, 0
-    for name, array in arrays.items():
-        start, end = end, end + array.nbytes
-        header[name] = {"dtype": _CODES[array.dtype.name], "shape": array.shape, "data_offsets": [start, end]}
-    text = json.dumps(header).encode()
-    text += b" " * (-len(text) % 8)
-    with path.open("wb") as file:
-        file.write(len(text).to_bytes(8, "little") + text)
-        for array in arrays.values():
-            file.write(np.asarray(array, array.dtype.newbyteorder("<")).tobytes())
+    """Raises OSError if the system refuses, as for a full disk."""
+    try:
+        safetensors.numpy.save_file({name: np.asarray(array, order="C") for name, array in arrays.items()}, path)
+    except safetensors.SafetensorError as error:
+        if code := re.search(r"os error (\d+)", str(error)):
+            raise OSError(int(code[1]), os.strerror(int(code[1])), str(path)) from error
+        raise
 
 
 def load_arrays(path: Path) -> dict[str, Any]:
-    arrays = {}
-    with path.open("rb") as file:
-        length = int.from_bytes(file.read(8), "little")
-        header = json.loads(file.read(length))
-        header.pop("__metadata__", None)
-        for name, tensor in header.items():
-            file.seek(8 + length + tensor["data_offsets"][0])
-            elements = np.fromfile(file, _DTYPES[tensor["dtype"]], math.prod(tensor["shape"]))
-            arrays[name] = elements.reshape(tensor["shape"])
-    return arrays
+    return dict(safetensors.numpy.load_file(path))
+
+
+def read_arrays(path: Path, names: Collection[str]) -> Iterator[tuple[str, Any]]:
+    """Yield those of some arrays that a file has, one at a time."""
+    with safetensors.safe_open(path, "numpy") as file:
+        for name in file.keys():
+            if name in names:
+                yield name, file.get_tensor(name)

@@ -13,20 +13,21 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import filecmp
 import glob
 import itertools
 import json
 import os
 import shutil
 import socket
-import sys
 import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
 from typing import Any
+
+import numpy as np
+import platformdirs
 
 from dlnode._json import Json
 from dlnode._messages import say
@@ -42,6 +43,8 @@ _ABANDONED = ".dlnode-abandoned"
 _KEPT_ABANDONED = 2  # the newest in the cache
 
 _completed: list[Path] = []  # the runs whose results this process has returned, in order
+
+_CHUNK_BYTES = 1 << 20
 
 _NO_ROOM = errno.EACCES, errno.EDQUOT, errno.ENOSPC, errno.EROFS
 
@@ -87,7 +90,8 @@ class Workspace:
 
     def __init__(self, path: str | os.PathLike[str] | None) -> None:
         self.is_private = path is None
-        self.path = _cache() / "dlnode" / "fits" if path is None else Path(path).expanduser().absolute()
+        given = platformdirs.user_cache_path() / "dlnode" / "fits" if path is None else Path(path)
+        self.path = given.expanduser().absolute()
         self.runs: list[Run] = []  # that this fit has taken or added
         self._locks = contextlib.ExitStack()
         with self._explaining():
@@ -166,7 +170,7 @@ class Workspace:
         _completed.remove(run.path)  # if the fit is interrupted, this process may take the result again
 
     def keep_data(self, new: Path) -> Path:
-        """Return a data directory with the same files as `new`, which is moved there if there is none."""
+        """Return a data directory with the same arrays as `new`, which is moved there if there is none."""
         for old in sorted(self.path.glob("data-*")):
             if _is_equal(old, new):
                 shutil.rmtree(new)
@@ -304,19 +308,28 @@ def _has_ended(pid: int) -> bool:
 
 
 def _is_equal(old: Path, new: Path) -> bool:
-    """Report whether two data directories have the same files."""
+    """Report whether two data directories have the same arrays."""
     names = _files(new)
-    return _files(old) == names and all(filecmp.cmp(old / name, new / name, shallow=False) for name in names)
+    return _files(old) == names and all(_is_same_array(old / name, new / name) for name in names)
+
+
+def _is_same_array(old: Path, new: Path) -> bool:
+    """Compare two .npy files, whose headers may have different lengths."""
+    with old.open("rb") as one, new.open("rb") as other:
+        try:
+            np.lib.format.read_magic(one)
+            header = np.lib.format.read_array_header_1_0(one)
+        except ValueError:  # it is corrupt, so the new one must be kept
+            return False
+        np.lib.format.read_magic(other)
+        if header != np.lib.format.read_array_header_1_0(other):
+            return False
+        while chunk := one.read(_CHUNK_BYTES):
+            if chunk != other.read(_CHUNK_BYTES):
+                return False
+        return not other.read(1)
 
 
 def _files(directory: Path) -> list[Path]:
     """Return the arrays of a data directory, without the zeros that some releases stored as a traced job's target."""
     return sorted(path.relative_to(directory) for path in directory.rglob("*.npy") if path.name != "unused.npy")
-
-
-def _cache() -> Path:
-    if sys.platform == "win32":
-        return Path(os.environ["LOCALAPPDATA"])
-    if sys.platform == "darwin":
-        return Path.home() / "Library" / "Caches"
-    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache").absolute()

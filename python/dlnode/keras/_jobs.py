@@ -125,5 +125,5 @@ def _prepare(run: Run, t: Converted) -> None:
         say(f"taking the result of {run.path}, which had finished before the script was interrupted")
     else:
         say(f"resuming {run.path}; the model's new initial weights are ignored")
-        _job_file.set_field(job, "checkpoint", {"epoch_states": callbacks.needs_weights})
-        _job_file.set_field(job, "batch_logs", callbacks.needs_batch_logs)
+        checkpoint = {"epoch_states": callbacks.needs_weights}
+        _job_file.update(job, checkpoint=checkpoint, batch_logs=callbacks.needs_batch_logs)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,7 +11,7 @@ import keras
 import numpy as np
 
 from dlnode._json import Json
-from dlnode._run._job_file import encode
+from dlnode._run._tensors import read_arrays, save_arrays
 
 
 @dataclass(frozen=True)
@@ -29,16 +27,7 @@ def values(variable: Any) -> Any:
 
 
 def save(path: Path, tensors: dict[str, Tensor]) -> None:
-    header, end = {}, 0
-    for name, tensor in tensors.items():
-        start, end = end, end + 4 * math.prod(tensor.shape)
-        header[name] = {"dtype": "F32", "shape": tensor.shape, "data_offsets": [start, end]}
-    text = encode(header).encode()
-    text += b" " * (-len(text) % 8)
-    with path.open("wb") as file:
-        file.write(len(text).to_bytes(8, "little") + text)
-        for tensor in tensors.values():
-            file.write(values(tensor.variable).data)
+    save_arrays(path, {name: values(tensor.variable).reshape(tensor.shape) for name, tensor in tensors.items()})
 
 
 def load(path: Path, tensors: dict[str, Tensor], assign: Callable[[Any, Any], None] | None = None) -> list[str]:
@@ -62,10 +51,4 @@ def has_values(path: Path, tensors: dict[str, Tensor]) -> bool:
 
 def _read(path: Path, tensors: dict[str, Tensor]) -> Iterator[tuple[str, Any]]:
     """Yield those of some tensors that a file has, in the shapes of their variables."""
-    with path.open("rb") as file:
-        length = int.from_bytes(file.read(8), "little")
-        header = json.loads(file.read(length))
-        for name in tensors.keys() & header.keys():
-            shape = tensors[name].variable.shape
-            file.seek(8 + length + header[name]["data_offsets"][0])
-            yield name, np.fromfile(file, "<f4", math.prod(shape)).reshape(shape)
+    return ((name, array.reshape(tensors[name].variable.shape)) for name, array in read_arrays(path, tensors))

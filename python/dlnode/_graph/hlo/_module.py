@@ -1,4 +1,4 @@
-"""Reads an HloModuleProto. All field numbers of XLA's hlo.proto and xla_data.proto are in this module."""
+"""Reads an HloModuleProto. No other module knows its fields."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from typing import Any, NamedTuple, Union
 
 import numpy as np
 
-from dlnode._graph.hlo._wire import Message
+from dlnode._graph.hlo._proto import HloModuleProto
+
+Message = Any  # of one of the types in _proto
 
 _TUPLE = 13
 _TYPES = {
@@ -29,11 +31,11 @@ _TYPES = {
     18: "complex128",
 }
 
-# The fields of a LiteralProto that hold the elements of each type, as varints or as little-endian bytes.
-_VARINT_FIELDS = {"bool": 2, "int32": 4, "int64": 5, "uint32": 6, "uint64": 7}
-_BYTE_FIELDS = {"uint8": 3, "float32": 8, "float64": 9, "float16": 11, "int8": 15, "uint16": 16, "int16": 17}
-_BFLOAT16_FIELD = 13
-_COMPLEX_FIELDS = {"float32": 12, "float64": 18}  # by the type of the parts
+# The fields of a LiteralProto that hold the elements of each type, as a list or as little-endian bytes.
+_LIST_FIELDS = {"bool": "preds", "int32": "s32s", "int64": "s64s", "uint32": "u32s", "uint64": "u64s"}
+_BYTE_FIELDS = {"uint8": "u8s", "int8": "s8s", "uint16": "u16s", "int16": "s16s"}
+_BYTE_FIELDS |= {"float16": "f16s", "float32": "f32s", "float64": "f64s"}
+_COMPLEX_FIELDS = {"float32": "c64s", "float64": "c128s"}  # by the type of the parts
 
 _PART_TYPES = {"complex64": "float32", "complex128": "float64"}
 _FOURIER_KINDS = "FFT", "IFFT", "RFFT", "IRFFT"
@@ -63,105 +65,137 @@ class Instruction:
 
     def __init__(self, proto: Message) -> None:
         self.proto = proto
-        self.id = proto.integer(35) & _LOCAL_ID
-        self.opcode = proto.text(2)
-        self.shape = _shape(proto.message(3))
-        self.operands = [operand & _LOCAL_ID for operand in proto.integers(36)]
-        self.called = proto.integers(38)  # the ids of computations
-        self.scope = proto.message(7).text(2)  # the framework's name of the operation, with its name scopes
+        self.id: int = proto.id & _LOCAL_ID
+        self.opcode: str = proto.opcode
+        self.shape = _shape(proto.shape)
+        self.operands: list[int] = [operand & _LOCAL_ID for operand in proto.operand_ids]
+        self.called: list[int] = list(proto.called_computation_ids)
+        self.scope = _text(proto.metadata.op_name)  # the framework's name of the operation, with its name scopes
 
     def parameter_number(self) -> int:
-        return self.proto.integer(9)
+        return int(self.proto.parameter_number)
 
     def source_type(self) -> str:
         """Return the type of the operation of TensorFlow from which the instruction has come."""
-        return self.proto.message(7).text(1)
+        return _text(self.proto.metadata.op_type)
 
     def tuple_index(self) -> int:
-        return self.proto.integer(13)
+        return int(self.proto.tuple_index)
 
     def axes(self) -> list[int]:
-        return self.proto.integers(14)
+        return list(self.proto.dimensions)
 
     def direction(self) -> str:
         """Return the direction of a comparison, such as "LT"."""
-        return self.proto.text(63)
+        return str(self.proto.comparison_direction)
 
     def target(self) -> str:
         """Return the name of the function that a custom call runs."""
-        return self.proto.text(28)
+        return _text(self.proto.custom_call_target)
 
     def is_normal(self) -> bool:
         """Report whether `rng` draws from the normal distribution, and not from the uniform one."""
-        return self.proto.integer(23) == _NORMAL_DISTRIBUTION
+        return bool(self.proto.distribution == _NORMAL_DISTRIBUTION)
 
     def takes_largest(self) -> bool:
-        return bool(self.proto.integer(85))
+        return bool(self.proto.largest)
 
     def fourier_kind(self) -> str:
-        return _FOURIER_KINDS[self.proto.integer(31)]
+        return _FOURIER_KINDS[int(self.proto.fft_type)]
 
     def fourier_lengths(self) -> list[int]:
-        return self.proto.integers(32)
+        return list(self.proto.fft_length)
 
     def reads_lower_triangle(self) -> bool:
         """Report which triangle `cholesky` reads and writes."""
-        return bool(self.proto.message(62).integer(1))
+        return bool(self.proto.cholesky_options.lower)
 
     def triangular_system(self) -> dict[str, bool]:
-        options = self.proto.message(59)
-        flags = _integers(options, is_left=1, is_lower=2, has_unit_diagonal=3)
-        flags["is_transposed"] = options.integer(4) > _NO_TRANSPOSE
-        return {name: bool(flag) for name, flag in flags.items()}
+        options = self.proto.triangular_solve_options
+        return {
+            "is_left": options.left_side,
+            "is_lower": options.lower,
+            "has_unit_diagonal": options.unit_diagonal,
+            "is_transposed": options.transpose_a > _NO_TRANSPOSE,
+        }
 
     def lapack_options(self) -> dict[str, str]:
         """Return the letters that a custom call passes to LAPACK, such as "L" for "uplo"."""
-        return {name: chr(int(code)) for name, code in re.findall(r"(\w+) = (\d+) : ui8", self.proto.text(43))}
+        pairs = re.findall(r"(\w+) = (\d+) : ui8", _text(self.proto.backend_config))
+        return {name: chr(int(code)) for name, code in pairs}
 
     def ranges(self) -> list[dict[str, int]]:
-        return [_integers(axis, start=1, limit=2, stride=3) for axis in self.proto.messages(17)]
+        axes = self.proto.slice_dimensions
+        return [{"start": axis.start, "limit": axis.limit, "stride": axis.stride} for axis in axes]
 
     def padding(self) -> list[dict[str, int]]:
-        return [_integers(axis, low=1, high=2, interior=3) for axis in self.proto.message(21).messages(1)]
+        return [
+            {"low": axis.edge_padding_low, "high": axis.edge_padding_high, "interior": axis.interior_padding}
+            for axis in self.proto.padding_config.dimensions
+        ]
 
     def window(self) -> list[dict[str, int]]:
-        axes = self.proto.message(15).messages(1)
-        return [_integers(axis, size=1, stride=2, low=3, high=4, dilation=5, input_dilation=6) for axis in axes]
+        return [
+            {
+                "size": axis.size,
+                "stride": axis.stride,
+                "low": axis.padding_low,
+                "high": axis.padding_high,
+                "dilation": axis.window_dilation,
+                "input_dilation": axis.base_dilation,
+            }
+            for axis in self.proto.window.dimensions
+        ]
 
     def window_reversals(self) -> list[bool]:
-        return [bool(axis.integer(7)) for axis in self.proto.message(15).messages(1)]
+        return [axis.window_reversal for axis in self.proto.window.dimensions]
 
     def dot_axes(self) -> dict[str, list[int]]:
-        return _lists(self.proto.message(30), left_batch=3, right_batch=4, left_sum=1, right_sum=2)
+        axes = self.proto.dot_dimension_numbers
+        return {
+            "left_batch": list(axes.lhs_batch_dimensions),
+            "right_batch": list(axes.rhs_batch_dimensions),
+            "left_sum": list(axes.lhs_contracting_dimensions),
+            "right_sum": list(axes.rhs_contracting_dimensions),
+        }
 
     def convolution_axes(self) -> dict[str, Any]:
-        axes = self.proto.message(16)
+        axes = self.proto.convolution_dimension_numbers
+        features = axes.kernel_output_feature_dimension, axes.kernel_input_feature_dimension
         return {
-            "input": [axes.integer(7), axes.integer(8), *axes.integers(11)],
-            "kernel": [axes.integer(4), axes.integer(3), *axes.integers(6)],
-            "output": [axes.integer(9), axes.integer(10), *axes.integers(12)],
-            "feature_groups": max(self.proto.integer(50), 1),
-            "batch_groups": max(self.proto.integer(58), 1),
+            "input": [axes.input_batch_dimension, axes.input_feature_dimension, *axes.input_spatial_dimensions],
+            "kernel": [*features, *axes.kernel_spatial_dimensions],
+            "output": [axes.output_batch_dimension, axes.output_feature_dimension, *axes.output_spatial_dimensions],
+            "feature_groups": max(self.proto.feature_group_count, 1),
+            "batch_groups": max(self.proto.batch_group_count, 1),
         }
 
     def indexing(self) -> tuple[dict[str, list[int]], int]:
         """Return the axes of a gather or scatter, and the axis of its index vectors."""
-        axes = self.proto.message(33 if self.opcode == "gather" else 48)
-        return _lists(axes, window_axes=1, collapsed=2, indexed=3, operand_batch=5, index_batch=6), axes.integer(4)
+        if self.opcode == "gather":
+            axes = self.proto.gather_dimension_numbers
+            own = axes.offset_dims, axes.collapsed_slice_dims, axes.start_index_map
+            batches = axes.operand_batching_dims, axes.start_indices_batching_dims
+        else:
+            axes = self.proto.scatter_dimension_numbers
+            own = axes.update_window_dims, axes.inserted_window_dims, axes.scatter_dims_to_operand_dims
+            batches = axes.input_batching_dims, axes.scatter_indices_batching_dims
+        names = "window_axes", "collapsed", "indexed", "operand_batch", "index_batch"
+        return {name: list(some) for name, some in zip(names, own + batches)}, axes.index_vector_dim
 
     def slice_sizes(self) -> list[int]:
         """Return the dimensions of the slices of a gather."""
-        return self.proto.integers(34)
+        return list(self.proto.gather_slice_sizes)
 
     def literal(self) -> Any:
         """Return the value of a constant as an array, or as nested lists of arrays. bfloat16 becomes float32."""
-        return _literal(self.proto.message(8))
+        return _literal(self.proto.literal)
 
 
 class Computation:
     def __init__(self, proto: Message) -> None:
-        self.instructions = [Instruction(part) for part in proto.messages(2)]  # operands come before their users
-        self.root = proto.integer(6) & _LOCAL_ID
+        self.instructions = [Instruction(part) for part in proto.instructions]  # operands come before their users
+        self.root: int = proto.root_id & _LOCAL_ID
 
     def parameters(self) -> list[Shape]:
         found = [instruction for instruction in self.instructions if instruction.opcode == "parameter"]
@@ -170,9 +204,9 @@ class Computation:
 
 class Module:
     def __init__(self, data: bytes) -> None:
-        proto = Message(data)
-        self.computations = {part.integer(5): Computation(part) for part in proto.messages(3)}
-        self.entry = proto.integer(6)
+        proto = HloModuleProto.FromString(data)
+        self.computations: dict[int, Computation] = {part.id: Computation(part) for part in proto.computations}
+        self.entry: int = proto.entry_computation_id
 
     def uses(self, computation: int, opcode: str) -> bool:
         """Report whether a computation, or one that it calls, has an opcode."""
@@ -182,42 +216,38 @@ class Module:
         )
 
 
-def _integers(proto: Message, **fields: int) -> dict[str, int]:
-    return {name: proto.integer(field) for name, field in fields.items()}
-
-
-def _lists(proto: Message, **fields: int) -> dict[str, list[int]]:
-    return {name: proto.integers(field) for name, field in fields.items()}
+def _text(data: bytes) -> str:
+    return data.decode(errors="replace")
 
 
 def _shape(proto: Message) -> Shape:
-    element_type = proto.integer(2)
+    element_type = proto.element_type
     if element_type == _TUPLE:
-        return [_shape(part) for part in proto.messages(4)]
+        return [_shape(part) for part in proto.tuple_shapes]
     dtype = _TYPES.get(element_type, f"number {element_type} of XLA")
-    dynamic_axes = tuple(axis for axis, is_dynamic in enumerate(proto.integers(6)) if is_dynamic)
-    array = Array(_PART_TYPES.get(dtype, dtype), tuple(proto.integers(3)), dynamic_axes)
+    dynamic_axes = tuple(axis for axis, is_dynamic in enumerate(proto.is_dynamic_dimension) if is_dynamic)
+    array = Array(_PART_TYPES.get(dtype, dtype), tuple(proto.dimensions), dynamic_axes)
     return Pair([array, array]) if dtype in _PART_TYPES else array
 
 
 def _literal(proto: Message) -> Any:
-    shape = _shape(proto.message(1))
+    shape = _shape(proto.shape)
     if isinstance(shape, Pair):
-        elements = np.frombuffer(proto.data(_COMPLEX_FIELDS[shape[0].dtype]), shape[0].dtype)
+        elements = np.frombuffer(getattr(proto, _COMPLEX_FIELDS[shape[0].dtype]), shape[0].dtype)
         return [_arranged(proto, elements[first::2], shape[0]) for first in (0, 1)]
     if isinstance(shape, list):
-        return [_literal(part) for part in proto.messages(10)]
-    if shape.dtype in _VARINT_FIELDS:
-        elements = proto.integer_array(_VARINT_FIELDS[shape.dtype]).astype(shape.dtype)
+        return [_literal(part) for part in proto.tuple_literals]
+    if shape.dtype in _LIST_FIELDS:
+        elements = np.fromiter(getattr(proto, _LIST_FIELDS[shape.dtype]), shape.dtype)
     elif shape.dtype == "bfloat16":
-        elements = (np.frombuffer(proto.data(_BFLOAT16_FIELD), "<u2").astype("uint32") << 16).view("float32")
+        elements = (np.frombuffer(proto.bf16s, "<u2").astype("uint32") << 16).view("float32")
     else:
-        elements = np.frombuffer(proto.data(_BYTE_FIELDS[shape.dtype]), shape.dtype)
+        elements = np.frombuffer(getattr(proto, _BYTE_FIELDS[shape.dtype]), shape.dtype)
     return _arranged(proto, elements, shape)
 
 
 def _arranged(proto: Message, elements: Any, shape: Array) -> Any:
     """Return the elements of a literal as an array, according to its layout."""
-    major_to_minor = proto.message(1).message(5).integers(1)[::-1] or list(range(len(shape.dims)))
+    major_to_minor = list(proto.shape.layout.minor_to_major)[::-1] or list(range(len(shape.dims)))
     stored = elements.reshape([shape.dims[axis] for axis in major_to_minor])
     return stored.transpose([major_to_minor.index(axis) for axis in range(stored.ndim)])
