@@ -1,4 +1,4 @@
-"""Tells the user something, as a line on standard error or as a warning."""
+"""Tells the user something, as a line on standard error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Collects the parts of a program that have no translation, so that one error names them all."""
+"""Collects the parts of a fit that have no translation, so that one error names them all."""
 
 from __future__ import annotations
 

@@ -1,0 +1,7 @@
+"""Brings batches of NumPy arrays to the nodes. It imports no framework.
+
+    _samples                  the batches of a tensor program as the arrays of its job
+    _store                    data that is written once, as .npy files
+    _feeder, _blocks          data that is read while the nodes train; its files
+    _pace                     whether the nodes wait for it
+"""

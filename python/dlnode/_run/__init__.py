@@ -1,0 +1,9 @@
+"""Keeps the runs of a script, and trains them with the dlnode program. It imports no framework.
+
+    _workspace, _locks        the directory of the runs, and which fit holds each
+    _job_file, _rates         the job of a run; its learning rates
+    _tensors, _checkpoints    safetensors files; the states that the nodes have saved
+    _events                   a training run as an iterator of events
+    _probe                    one step of a tensor program
+    _process, _child          the commands of the program; its process
+"""

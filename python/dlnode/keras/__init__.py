@@ -1,45 +1,32 @@
 """Trains a Keras 3 model with dlnode: replace `model.fit(x, y)` by `dlnode.keras.fit(model, x, y)`.
 
-Python translates, and Go trains:
+Python converts, and Go trains. The shared packages of `dlnode` import no framework:
 
-    model, data, callbacks -> job, weights, arrays -> check -> dlnode train -> reports -> callbacks, History, weights
+    model ─► _table ──────────────────┐
+          ─► _traced ─► dlnode._graph ┼─► dlnode._run ─► events, checkpoints ─► _callbacks ─► History, weights
+    data ──► _data ───► dlnode._data ─┘
 
 Begin with _fit, which has the arguments, and _training, which calls the other modules in this order:
 
-    _arguments                the program that those arguments describe
-    _sources                  whether its data is stored or fed; the result is in _source
-      _images, _tf_data         what that depends on for two kinds of data
-      _reader, _batches         the epochs of fed data; a batch as NumPy arrays
-    _translated               what the next two have in common
-    _translation              the whole job, from these parts:
-      _trace                    the model as a flat list of calls
-      _inputs, _augment         the leading calls: preprocessing and augmentation
-      _layers, _operations      the other calls as layers of the job, which _network collects
-      _masks                    whether the job has Keras' masks
-      _objectives, _optimizer   losses and metrics; the optimizer and its learning rates
-      _callbacks                the callbacks that become fields of the job
-      _obstacles                what affects training, but is not among the calls
-    _tracing                  the whole job if that fails, from these parts:
-      _traced                   the steps of the model as a program
-      _traced_data              its batches as the arrays of the job
-      _traced_state             its variables as the tensors of a checkpoint
-    _check, _traced_check     the comparison of Keras and dlnode on one batch
-    _store, _files            the data and the job on disk
-    _differences              the warnings
+    _arguments                the request that those arguments describe
+    _data/                    the kinds of data, and whether each is stored or fed
+    _choice                   which of the two conversions the model gets, and why
+      _converted                what the rest of a fit needs of either
+      _table/                   the model as layers of a job
+      _traced/                  its steps as a tensor program, if the table refuses it
     _jobs                     the plan of the job, and the run that it begins or resumes
-    _legend                   how the live page names and compares its results
-    _follow                   the run: its epochs and its result, with these parts:
-      _feeder, _blocks, _pace   the batches of fed data; their files; whether the nodes wait for them
-      _hooks, _changes          the calls of the callbacks, and what those change
-      _batch_logs, _logs        the logs of batches and of epochs
-      _weights, _checkpoints    the states that the model gets
-      _progress                 the progress bar
+    _legend, _announcements   what the live page and the user are told
+    _callbacks/               the events of the run, its epochs and its result
 
 All of them may use these:
 
-    _refusals                 collects the obstacles for one error
+    _optimizer, _schedules    the learning rate and the step of an optimizer; its future rates
+    _variables                Keras' variables as the tensors of a file
+    _objects                  the names, replaced methods and arguments of Keras' objects
     _versions                 the supported releases of Keras, and the rules of dlnode's earlier translations
     _private                  Keras' private names
+
+Each package has a map of its own modules.
 """
 
 from dlnode.keras import _versions

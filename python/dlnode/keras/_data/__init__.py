@@ -1,0 +1,10 @@
+"""Reads the kinds of data that Keras accepts.
+
+    _opening                  opens the data of a fit, and stores what is not fed
+    _sources                  whether some data is stored or fed; the result is in _source
+      _images, _tf_data         what that depends on for two kinds of data
+      _reader, _batches         the epochs of fed data; a batch as NumPy arrays
+    _calls, _leading          the model as a flat list of calls; the leading ones, which Keras runs on each batch
+    _feed                     the batches and the learning rates for the feeder
+    _differences              the warnings
+"""
