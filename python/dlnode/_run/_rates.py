@@ -10,7 +10,6 @@ from dlnode._json import Json
 from dlnode._refusals import TranslationError, require
 
 _RATE_TOLERANCES = 1e-4, 1e-3  # relative; the second is for schedules with many cycles
-
 _MOST_RATES = 4000  # a job has at most 20,000 values
 
 

@@ -10,7 +10,7 @@ import contextlib
 import functools
 import os
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 
 import keras
@@ -18,7 +18,7 @@ import keras
 from dlnode._messages import say
 from dlnode._refusals import Refusals, TranslationError
 from dlnode._run._process import Placement
-from dlnode._run._workspace import Run, Workspace, has_runs_of_version
+from dlnode._run._workspace import Workspace, has_runs_of_version
 from dlnode.keras import _legend, _optimizer
 from dlnode.keras._announcements import announce, say_short_epochs
 from dlnode.keras._arguments import Request, Sizing
@@ -29,11 +29,13 @@ from dlnode.keras._choice import Choice, check, choose
 from dlnode.keras._converted import Converted
 from dlnode.keras._data import _opening
 from dlnode.keras._data._sources import open_source
-from dlnode.keras._jobs import Jobs, Planned
+from dlnode.keras._jobs import Jobs
 
 
 class Fit:
     """One call of `fit`."""
+
+    choice: Choice  # for the present run
 
     def __init__(self, request: Request, placement: Placement, sizing: Sizing, verbose: int) -> None:
         self.request, self.placement, self.sizing, self.verbose = request, placement, sizing, verbose
@@ -48,15 +50,13 @@ class Fit:
             may_resume_stored = has_runs_of_version(directory, 1)  # that version stored all data
             _opening.open_all(self.request, may_resume_stored or self.sizing.machines > 1, refusals)
             workspace = functools.cache(lambda: stack.enter_context(Workspace(directory)))
-            choice = choose(self.request, self.sizing, workspace, refusals)
+            self.choice = choose(self.request, self.sizing, workspace, refusals)
             stack.enter_context(self._repeatable())
-            while True:
-                choice, jobs, newest, resumed = self._find_run(choice, workspace)
-                if not (changes := self._train_run(choice, jobs, newest, resumed)):
-                    return self.callbacks.history
+            while changes := self._train_run(workspace()):
                 with self._explaining(changes):
-                    self._prepare_continuation(changes, choice)
-                    choice = choose(self.request, self.sizing, workspace, Refusals(), choice.obstacle)
+                    self._prepare_continuation(changes)
+                    self.choice = choose(self.request, self.sizing, workspace, Refusals(), self.choice.obstacle)
+        return self.callbacks.history
 
     @contextlib.contextmanager
     def _repeatable(self) -> Iterator[None]:
@@ -73,22 +73,14 @@ class Fit:
                 stopping.best = best
             raise
 
-    def _find_run(
-        self, choice: Choice, workspace: Callable[[], Workspace]
-    ) -> tuple[Choice, Jobs, Planned, tuple[Planned, Run] | None]:
-        """Plan the job, and look for a run that it resumes. Without one, the data is opened as for a new run."""
-        jobs, request = Jobs(workspace(), choice.data, self.sizing), self.request
+    def _train_run(self, workspace: Workspace) -> set[str]:
+        """Begin or resume a run. Return the changes with which the fit continues, if it does."""
+        choice, jobs = self.choice, Jobs(workspace, self.choice.data, self.sizing)
         newest = jobs.plan(choice.t)
         resumed = jobs.resume(newest)
-        if resumed or not request.training.reading.prefers_storing or self.sizing.machines > 1:
-            return choice, jobs, newest, resumed
-        refusals = Refusals()  # the run of an earlier release has proved to be that of another fit
-        _opening.open_by_default(request, refusals)
-        request.epochs.steps = request.training.reading.steps
-        return self._find_run(choose(request, self.sizing, workspace, refusals), workspace)
-
-    def _train_run(self, choice: Choice, jobs: Jobs, newest: Planned, resumed: tuple[Planned, Run] | None) -> set[str]:
-        """Begin or resume a run. Return the changes with which the fit continues, if it does."""
+        if not resumed and self.request.training.reading.prefers_storing and self.sizing.machines == 1:
+            self._choose_again(workspace)
+            return self._train_run(workspace)
         if self.is_first:
             say_short_epochs(self.request.epochs)
             choice.t.warn()
@@ -96,7 +88,7 @@ class Fit:
             return changes
         planned, run = resumed or (newest, jobs.begin(newest))
         if planned is not newest:  # its layers may have other names
-            check(planned.t, self.sizing, jobs.workspace)
+            check(planned.t, self.sizing, workspace)
         _legend.write(run.path, planned.t, planned.job)
         if self.is_first:
             announce(choice, newest.plan, run, self.placement, self.sizing, self.verbose)
@@ -105,8 +97,15 @@ class Fit:
         if changes:
             with contextlib.suppress(FileNotFoundError):  # the state of its last epoch is all that is needed
                 shutil.rmtree(run.path / "checkpoints")
-            jobs.workspace.continue_after(run)
+            workspace.continue_after(run)
         return changes
+
+    def _choose_again(self, workspace: Workspace) -> None:
+        """Open the data as for a new run, after the run of an earlier release has proved to be that of another fit."""
+        request, refusals = self.request, Refusals()
+        _opening.open_by_default(request, refusals)
+        request.epochs.steps = request.training.reading.steps
+        self.choice = choose(request, self.sizing, lambda: workspace, refusals)
 
     def _begin_callbacks(self, t: Converted) -> set[str]:
         """Call the hooks that precede the first step, if they could change the run. Return their changes."""
@@ -125,7 +124,7 @@ class Fit:
             hooks.begin_first_batch()
         return changes
 
-    def _prepare_continuation(self, changes: set[str], choice: Choice) -> None:
+    def _prepare_continuation(self, changes: set[str]) -> None:
         """Let the request describe the rest of the fit, after callbacks have made some changes."""
         request, callbacks = self.request, self.callbacks
         numbers = range(self.hooks.begun, request.epochs.numbers.stop)
@@ -139,7 +138,7 @@ class Fit:
                 continue
             # What has changed once may change in each epoch, which a feed follows without another run.
             may_recur = data.name in changes or _changes.RATE in changes and data is request.training
-            if may_recur and not data.source.augment and (self.sizing.machines == 1 or choice.is_traced):
+            if may_recur and not data.source.augment and (self.sizing.machines == 1 or self.choice.is_traced):
                 _opening.feed_instead(data, "a callback changes it or the learning rate")
             else:
                 data.source = open_source(data.given, data.reading)

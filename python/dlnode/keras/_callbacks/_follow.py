@@ -55,7 +55,7 @@ class Follower:
         _blocks.remove(self.run.path)
         return set(result.get("changes", ()))
 
-    # The program
+    # The events
 
     def _supervise(self, is_new: bool) -> Json:
         """Run the program. Whatever ends this early, such as Ctrl-C, the nodes save their state first."""
