@@ -112,6 +112,7 @@ def _random_heads(t: Translation, gain: float) -> Iterator[None]:
 def _compare(t: Translation, directory: Path, reference: _Reference, with_loss: bool) -> tuple[list[str], list[Any]]:
     _variables.save(directory / _job_file.WEIGHTS, t.net.tensors)
     job = t.model_job(path=".") | {"batch": {"global": FIRST_SAMPLES, "microbatch": _FEWEST_SAMPLES}}
+    (directory / "outputs.npy").unlink(missing_ok=True)  # that of an earlier comparison would count as data
     with ThreadPoolExecutor(1) as pool:
         answer = pool.submit(ask, t, directory, job, "eval", "--outputs=outputs.npy")
         outputs, loss = reference()
