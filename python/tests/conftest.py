@@ -8,6 +8,7 @@ import pytest
 
 os.environ.setdefault("KERAS_BACKEND", "jax")
 os.environ.setdefault("XLA_FLAGS", "--xla_backend_optimization_level=0")  # compiling takes most of the time
+os.environ.setdefault("TF_ENABLE_ONEDNN_OPTS", "0")  # some processors get it by default, with other gradients at ties
 
 
 def pytest_addoption(parser):

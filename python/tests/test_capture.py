@@ -42,7 +42,8 @@ def dice(truth: Any, predicted: Any) -> Any:
 
 
 def segmenter() -> tuple[Any, Batch]:
-    body = layers.Conv2D(2, 3, use_bias=False), layers.BatchNormalization(), layers.MaxPooling2D(), layers.Dropout(0.3)
+    norm = layers.BatchNormalization(momentum=0.5)  # so that its statistics change by far more than their rounding
+    body = layers.Conv2D(2, 3, use_bias=False), norm, layers.MaxPooling2D(), layers.Dropout(0.3)
     head = layers.Conv2DTranspose(1, 3, strides=2, padding="same", activation="sigmoid", name="head")
     model = stack((6, 6, 2), *body, head, loss=dice, metrics=["binary_accuracy"])
     return model, (floats(6, 6, 2), integers(2, 4, 4, 1).astype("float32"), None)
