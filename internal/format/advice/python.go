@@ -15,7 +15,7 @@ import (
 // A message needs no entry here to be safe, as long as it states its fact first, and then its advice: in parentheses,
 // after a colon or a semicolon, or in another sentence.
 type Python struct {
-	Keras     bool                   // the caller is dlnode.keras.fit, and not an estimator
+	Keras     bool                   // the caller is dlnode.keras.fit, and knows the terms of Keras
 	TakesFlag func(name string) bool // reports whether a flag works in the argument flags of fit
 }
 

@@ -37,7 +37,7 @@
 //
 // The decisions of the passes determine the order of sums, so they are a part of the numerics: a plan depends only on
 // the function, the sizes of the microbatches and the numerics version. A pass that is to decide otherwise keeps its
-// old decision under a [numerics.Rule]. testdata/plans.txt records the plans of each version.
+// old decision under a numerics.Rule. testdata/plans.txt records the plans of each version.
 package divide
 
 import (
@@ -45,7 +45,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
@@ -68,8 +67,8 @@ func New(f *program.Function, states int, sizes []int, version int) (*Plan, erro
 }
 
 func newPlan(f *program.Function, states int, sizes []int, version int) (*Plan, error) {
-	if version < numerics.Oldest || version > numerics.Newest {
-		return nil, fmt.Errorf("unknown numerics version %d", version)
+	if version == 0 { // it would stand for the newest, also in a stored run
+		return nil, errors.New("the numerics version is missing")
 	}
 	if err := f.Check(); err != nil {
 		return nil, err

@@ -104,13 +104,10 @@ func TestEachVersionKeepsItsPlans(t *testing.T) {
 	}
 }
 
-func TestAPlanNeedsAKnownVersion(t *testing.T) {
+func TestAPlanNeedsAVersion(t *testing.T) {
 	t.Parallel()
 	n := newNetwork()
-	f := n.step(n.gradient(n.x))
-	for _, version := range []int{0, numerics.Newest + 1} {
-		if _, err := New(f, 2, Sizes(samples, 4), version); err == nil {
-			t.Errorf("version %d has a plan", version)
-		}
+	if _, err := New(n.step(n.gradient(n.x)), 2, Sizes(samples, 4), 0); err == nil {
+		t.Error("version 0 has a plan")
 	}
 }
