@@ -5,46 +5,43 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/spf13/pflag"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/sys/interrupt"
-	"github.com/dlnode/dlnode/job"
 )
 
-// A client is the Python package, which has started this command and set DLNODE_CLIENT. The command then words its
-// messages for the caller of fit, leaves Ctrl-C to Python, and ends with its standard input. A nil client is a person
-// or another program.
+// A client is a front end in the Python package, which has started this command and set DLNODE_CLIENT to its name. The
+// command then words its messages for the caller of fit, leaves Ctrl-C to Python, and ends with its standard input.
+// A nil client is a person or another program.
 type client struct {
-	flags       *pflag.FlagSet // of the command
-	isEstimator atomic.Bool    // known once the job is read; only dlnode.keras asks queries
+	name  string         // "keras", or "python" for a front end that has no terms of its own
+	flags *pflag.FlagSet // of the command
 }
 
-func (m *Main) hasClient() bool { return m.getenv("DLNODE_CLIENT") == "python" }
+// newClient returns the client of a command, or nil.
+func (m *Main) newClient(fl *pflag.FlagSet) *client {
+	if name := m.getenv("DLNODE_CLIENT"); name != "" {
+		return &client{name, fl}
+	}
+	return nil
+}
 
 // serveClient sets m.client if the Python package runs this command: to train with --lifeline, or for a query with
 // --json. The nodes that it starts inherit the variable, but have neither flag.
 func (m *Main) serveClient(fl *pflag.FlagSet) {
-	switch {
-	case !m.hasClient():
+	switch c := m.newClient(fl); {
+	case c == nil:
 	case fl.Changed("lifeline"):
-		m.client = &client{flags: fl}
+		m.client = c
 		interrupt.LeaveToParent()
 	case fl.Changed("json"):
-		m.client = &client{flags: fl}
+		m.client = c
 		go func() { // a query has nothing to save, and not all of its work can be canceled
 			_, _ = io.Copy(io.Discard, m.stdin) // an error also means that the pipe has ended
 			os.Exit(codeFailed)
 		}()
-	}
-}
-
-// trains tells the client's kind by its job.
-func (c *client) trains(j *job.Job) {
-	if c != nil {
-		c.isEstimator.Store(j.Definitions != job.KerasDefinitions)
 	}
 }
 
@@ -53,7 +50,7 @@ func (c *client) reword(text string) string {
 	if c == nil {
 		return text
 	}
-	return advice.Python{Keras: !c.isEstimator.Load(), TakesFlag: c.takesFlag}.Reword(text)
+	return advice.Python{Keras: c.name == "keras", TakesFlag: c.takesFlag}.Reword(text)
 }
 
 // notForClients are the flags of train and launch that are of no use to fit, which trains one job in its own directory.

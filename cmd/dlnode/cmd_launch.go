@@ -108,7 +108,6 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	cmd.client.trains(j)
 	if err := cmd.check(j); err != nil {
 		return err
 	}

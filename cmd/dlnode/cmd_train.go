@@ -109,7 +109,6 @@ func (cmd *trainCommand) run(ctx context.Context, c *cobra.Command, arg string) 
 	if err != nil {
 		return err
 	}
-	cmd.client.trains(file.Job)
 
 	// The run starts or resumes, on this machine or on others. The client of other machines handles signals itself.
 	if cmd.elsewhere == nil {

@@ -10,7 +10,7 @@
 //	DLNODE_SECRET        cluster secret, unless --secret-file is given
 //	DLNODE_CPU           kernels to use: avx512, avx2, neon or generic (default the fastest; all are bit-identical)
 //	DLNODE_TRUSTED_DIRS  directories to whose files a model or a run may link, separated as in PATH
-//	DLNODE_CLIENT        set to python by the Python package, and not meant for users; see client.go
+//	DLNODE_CLIENT        set by the Python package, and not meant for users; see client.go
 //	NO_COLOR             disables color on terminals
 //	SLURM_*              the tasks, CPUs and memory of a Slurm job, for train and run
 //
@@ -125,9 +125,7 @@ func (m *Main) Run(ctx context.Context, args []string) int {
 		return codeDone
 	}
 	if !started { // cobra rejected an argument or a flag
-		if m.hasClient() {
-			m.client = &client{flags: c.Flags()}
-		}
+		m.client = m.newClient(c.Flags())
 		err = usage("%w\nRun '%s --help' for usage.", err, c.CommandPath())
 	}
 	if i := slices.IndexFunc(args, dispatch.IsDispatched); i >= 0 && codeOf(err) == codeData {

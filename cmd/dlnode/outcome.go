@@ -118,7 +118,7 @@ func printNewestRows(w *printer, column, job string) {
 
 // printUses prints the commands that use the model of a finished run.
 func (o outcome) printUses(w *printer) {
-	if o.job.Program != nil { // only Keras can use its weights
+	if o.job.Program != nil { // the commands would refuse its weights
 		return
 	}
 	maths := &o.job.Named().Maths

@@ -6,9 +6,8 @@ import keras
 import numpy as np
 import pytest
 from common import fit, floats, regression, stack
-from keras import layers, metrics
-
 from dlnode._run import _job_file
+from keras import layers, metrics
 
 pytestmark = pytest.mark.traced  # `legend_of` checks the way of each fit
 

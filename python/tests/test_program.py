@@ -244,10 +244,10 @@ def test_an_interrupted_close_kills_the_program(tmp_path, monkeypatch):
     assert training._child.process.returncode == -signal.SIGKILL
 
 
-def messages(run, **placement):
+def messages(run, client="keras", **placement):
     """Return the texts of the events of a run, followed by its error."""
     texts = []
-    with contextlib.closing(Training(run, Placement(**placement))) as training:
+    with contextlib.closing(Training(run, Placement(**placement), client=client)) as training:
         try:
             texts.extend(report["text"] for kind, report in training.reports() if kind == "event")
         except ProgramError as error:
@@ -286,8 +286,13 @@ def test_warnings_use_the_names_of_keras(tmp_path):
     assert re.search(r"EarlyStopping has no effect.*restore_best_weights=True", messages(tmp_path))
 
 
+def test_another_front_end_gets_no_names_of_keras_for_the_same_job(tmp_path):
+    write_run(tmp_path, early_stopping={"monitor": "loss", "patience": 5, "restore_best": False})
+    assert "restore_best_weights" not in messages(tmp_path, client="python")
+
+
 def test_the_errors_of_a_query_name_no_file_or_command(tmp_path):
     with pytest.raises(ProgramError, match=r"^epochs: "):
         query(write_run(tmp_path, epochs=-1), "job", "eval", "job.yaml")
     with pytest.raises(ProgramError, match=r'^invalid argument "fast" for link: [^\n]*$'):
-        query(tmp_path, "job", "plan", "job.yaml", "--machines=2", "--link=fast")
+        query(tmp_path, "job", "plan", "job.yaml", "--machines=2", "--link=fast", client="keras")

@@ -67,10 +67,15 @@ class Events:
     """
 
     def __init__(
-        self, run: Path, placement: Placement, has_batch_logs: bool = False, cache: Path | None = None
+        self,
+        run: Path,
+        placement: Placement,
+        has_batch_logs: bool = False,
+        cache: Path | None = None,
+        client: str = "python",
     ) -> None:
         self._run, self._is_remote, self._has_batch_logs = run, placement.is_remote, has_batch_logs
-        self._training = Training(run, placement, cache)
+        self._training = Training(run, placement, cache, client)
         self._states: collections.deque[Path] = collections.deque()  # that are held back
         self._epoch = self._version = 0  # the latest ones up to which the nodes have sent the logs of the batches
         self._has_ended = False

@@ -2,6 +2,7 @@
 
 The variable DLNODE_CLIENT tells the program that it serves Python. It then words its messages for the caller of `fit`,
 leaves the signals of the terminal to Python, and ends when its standard input does, so that it never outlives Python.
+Its value is the argument `client`: "keras" for messages in the terms of Keras, and otherwise "python".
 """
 
 from __future__ import annotations
@@ -24,13 +25,13 @@ INVALID_JOB = 2  # an exit code
 _IDLE_SECONDS = 0.05  # after which a caller that has had no work is asked again
 
 
-def _environment() -> dict[str, str]:
-    return {**os.environ, "DLNODE_CLIENT": "python"}
+def _environment(client: str) -> dict[str, str]:
+    return {**os.environ, "DLNODE_CLIENT": client}
 
 
-def query(directory: Path, *arguments: str) -> Json:
+def query(directory: Path, *arguments: str, client: str = "python") -> Json:
     """Run a command in a directory, and return what it prints with --json."""
-    process = Child([*arguments, "--json"], directory, _environment())
+    process = Child([*arguments, "--json"], directory, _environment(client))
     try:
         answer = process.output.readall()
         process.check()
@@ -91,9 +92,9 @@ class Training:
     directory of decoded data.
     """
 
-    def __init__(self, run: Path, placement: Placement, cache: Path | None = None) -> None:
+    def __init__(self, run: Path, placement: Placement, cache: Path | None = None, client: str = "python") -> None:
         arguments = [*placement.command(), f"--dir={run}", "--events", "--lifeline", "job.yaml"]
-        env = _environment()
+        env = _environment(client)
         for name in env.keys() & {"PATH", "KUBECONFIG"}:  # the program has another working directory
             env[name] = os.pathsep.join(os.path.abspath(path) for path in env[name].split(os.pathsep) if path)
         if cache:

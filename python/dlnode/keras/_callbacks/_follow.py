@@ -70,7 +70,8 @@ class Follower:
                 self.feeder.open()
                 stack.callback(self.feeder.close)
                 self._limit_steps(self.feeder.saved_steps)
-            events = Events(self.run.path, self.placement, has_batch_logs=bool(self.callbacks.for_batches))
+            has_batch_logs = bool(self.callbacks.for_batches)
+            events = Events(self.run.path, self.placement, has_batch_logs, client="keras")
             stack.callback(events.close)
             try:
                 return self._follow(events)

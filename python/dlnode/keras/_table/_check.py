@@ -41,7 +41,7 @@ def ask(t: Translation, directory: Path, job: Json, command: str, *flags: str) -
     """Run `dlnode job COMMAND`. An invalid job is a refusal, in which the layers have the names of Keras."""
     _job_file.write_job(directory / "job.yaml", job, t.net.origins)
     try:
-        return query(directory, "job", command, "job.yaml", *flags)
+        return query(directory, "job", command, "job.yaml", *flags, client="keras")
     except ProgramError as error:
         if error.returncode != INVALID_JOB:
             raise
