@@ -278,8 +278,11 @@ func TestNodesOnStandbyCountForMinNodes(t *testing.T) {
 }
 
 func TestLagAndTrafficOfStandbyAreBounded(t *testing.T) {
-	t.Parallel()
-	mustRun(t, standbyOptions(2, longWorkload(t), 3), func(c *Cluster) {
+	forSeeds(t, 4, checkLagAndTrafficOfStandby)
+}
+
+func checkLagAndTrafficOfStandby(t *testing.T, seed uint64) {
+	mustRun(t, standbyOptions(seed, longWorkload(t), 3), func(c *Cluster) {
 		trainer := c.beginAlone()
 		committedAt, elements := map[uint64]time.Duration{}, uint64(0)
 		c.observe(func(p *process, e any) {
@@ -287,6 +290,9 @@ func TestLagAndTrafficOfStandbyAreBounded(t *testing.T) {
 			case replica.Committed:
 				committedAt[e.Version] = c.now
 			case wire.FollowRequest:
+				if !p.onStandby() { // the steps vary so much that a node may return, for which it needs log entries
+					return
+				}
 				elements += e.Hi - e.Lo
 				if !e.State {
 					c.failf("%s asks for log entries", p.name())
