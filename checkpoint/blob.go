@@ -102,12 +102,3 @@ func unmarshalPart(s *Snapshot, f FileSum, r io.Reader) error {
 	}
 	return decoded
 }
-
-// BlobDigest returns the digest and the state version in a blob's manifest. It verifies no other part of the blob.
-func BlobDigest(blob []byte) (digest [32]byte, version uint64, err error) {
-	m, err := readBlobHead(&io.LimitedReader{R: bytes.NewReader(blob), N: int64(len(blob))})
-	if err != nil {
-		return digest, 0, fmt.Errorf("checkpoint: read the manifest of a blob: %w", err)
-	}
-	return m.Digest(), m.Transition, nil
-}

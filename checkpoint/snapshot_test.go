@@ -82,9 +82,8 @@ func TestUnmarshalReturnsTheSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		requireSame(t, got, want)
-		digest, version, err := checkpoint.BlobDigest(blob)
-		if err != nil || digest != checkpoint.Digest(want) || digest != checkpoint.Digest(got) || version != want.Transition {
-			t.Fatalf("BlobDigest = %x, %d, %v", digest, version, err)
+		if checkpoint.Digest(got) != checkpoint.Digest(want) {
+			t.Fatal("the digest has changed")
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -31,7 +32,7 @@ func (p *Preprocess) rescales() bool {
 // Numbers turns an array of numbers into the model's input, in place. For a model that was trained on NumPy arrays, it
 // applies their normalization, and calls warn, unless that is nil, if x is unlike the training samples. It does not
 // divide by the job's scale. For other models, and if m is nil, it does nothing.
-func (m *Preprocessing) Numbers(x []float32, warn func(Warning)) error {
+func (m *Preprocessing) Numbers(x []float32, warn func(column.Warning)) error {
 	if m == nil {
 		return nil
 	}
@@ -39,7 +40,7 @@ func (m *Preprocessing) Numbers(x []float32, warn func(Warning)) error {
 }
 
 // Numbers64 is like Numbers, but fills x from values that have not been rounded to float32.
-func (m *Preprocessing) Numbers64(values []float64, x []float32, warn func(Warning)) error {
+func (m *Preprocessing) Numbers64(values []float64, x []float32, warn func(column.Warning)) error {
 	return cmp.Or(m, &Preprocessing{}).Preprocess.array().Encode64(x, values, warn)
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/record"
@@ -98,7 +99,7 @@ func (w *setWriter) writeFiles(ctx context.Context, r *source.Records, info Info
 		if s := m.Preprocess.Image; s != nil {
 			return w.budget.Decode(ctx, s, fields[source.ContentField], x)
 		}
-		return m.EncodeTextFile(fields[source.ContentField], x, func(w Warning) { warnings[row] = w.String() })
+		return m.EncodeTextFile(fields[source.ContentField], x, func(w column.Warning) { warnings[row] = w.String() })
 	})
 	warned := map[string][]int{} // the rows that have each warning
 	for row, text := range warnings {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/arrays"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/guess"
 	"github.com/dlnode/dlnode/internal/data/match"
@@ -347,9 +348,9 @@ func (z *NPZ) write(ctx context.Context, w *setWriter, s arraySplit, info Info, 
 	doubts, samples := 0, s.x.Shape[0]
 	err := w.shuffled(ctx, meta, key, func(p *part) error {
 		return z.each(ctx, s, info, func(i int, x, y []float32) error {
-			var warn func(Warning)
+			var warn func(column.Warning)
 			if isTestSet || w.fitted != nil {
-				warn = func(doubt Warning) {
+				warn = func(doubt column.Warning) {
 					if doubts++; doubts == 1 {
 						firstDoubt = fmt.Sprintf("%s: sample %d: %s", filepath.Base(s.x.Name), i, doubt)
 					}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 )
 
@@ -69,7 +70,7 @@ func TestArraysAreDescribedSinceNumerics9(t *testing.T) {
 	} {
 		for _, x := range inputs {
 			got := ""
-			err := stored.Numbers(x, func(w Warning) { got += w.Text })
+			err := stored.Numbers(x, func(w column.Warning) { got += w.Text })
 			if err != nil || !strings.Contains(got, want) || want == "" && got != "" {
 				t.Errorf("%v: got %q, %v, want %q", x, got, err, want)
 			}

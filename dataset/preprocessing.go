@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset/text"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/imagefile"
 	"github.com/dlnode/dlnode/internal/data/picture"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -149,7 +150,7 @@ func (m *Preprocessing) TextFile(file []byte, x []float32) error {
 }
 
 // EncodeTextFile is like TextFile, with the warnings of [Preprocessing.EncodeText].
-func (m *Preprocessing) EncodeTextFile(file []byte, x []float32, warn func(Warning)) error {
+func (m *Preprocessing) EncodeTextFile(file []byte, x []float32, warn func(column.Warning)) error {
 	s, err := m.Preprocess.decode(file)
 	if err != nil {
 		return err

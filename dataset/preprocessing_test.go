@@ -2,13 +2,11 @@ package dataset
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"strings"
 	"testing"
 
-	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/testutil/fuzz"
 )
 
@@ -112,14 +110,4 @@ func FuzzReadRows(f *testing.F) {
 			}
 		}
 	})
-}
-
-// readRows starts reading a table by the rules of numerics version 2. Fields are separated by tabs if tab is set, and otherwise by
-// commas. If named is set, the first row is the header; otherwise the columns are named 1, 2, 3, …
-func readRows(in io.Reader, tab, named bool) (*Rows, error) {
-	t := &Table{Delimiter: "comma", Header: named}
-	if tab {
-		t.Delimiter = "tab"
-	}
-	return t.Rows(context.Background(), in, numerics.Oldest)
 }

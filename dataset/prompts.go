@@ -1,21 +1,7 @@
 package dataset
 
-import (
-	"context"
-	"io"
-
-	"github.com/dlnode/dlnode/internal/compute/numerics"
-)
-
-// Rows starts reading a table with the settings of c, like [Table.Rows]. Each field is JSON text, or empty if its value is missing.
-func (c *Chats) Rows(ctx context.Context, in io.Reader) (*Rows, error) {
-	t := c.table()
-	o := t.options(numerics.Newest)
-	o.JSONFields = true
-	return newRows(ctx, in, o)
-}
-
-// A PromptEncoder returns the tokens from which a language model generates its answer to a row of [Chats.Rows].
+// A PromptEncoder returns the tokens from which a language model generates its answer to a row of a table of chats.
+// Each field is JSON text, or empty if its value is missing.
 type PromptEncoder func(fields []string) ([]int32, error)
 
 // PromptEncoder returns the encoder for rows with a header. They are read with the keys of the training data, or else the usual ones,

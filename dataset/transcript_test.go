@@ -386,16 +386,10 @@ func (s *script) predict(args []string) error {
 	must(s, err)
 	rows.FindPictures(m, s.at("nowhere"), s.dir)
 	encode, err := rows.RowEncoder(s.Context(), m, args[1], "say which")
-	older, olderErr := rows.Encoder(s.Context(), m, args[1], "say which")
-	if err != nil || olderErr != nil {
+	if err != nil {
 		return errors.Join(err, rows.Close())
 	}
-	show := func(fields []string) {
-		x, again := s.encode(m, encode, fields), make([]float32, m.InputLen())
-		if _, err := older(fields, again); x != nil && (err != nil || !slices.Equal(x, again)) {
-			s.Errorf("Rows.Encoder gives %v, %v", again, err)
-		}
-	}
+	show := func(fields []string) { s.encode(m, encode, fields) }
 	err = s.eachRow(rows, show)
 	if len(args) > 2 {
 		show(args[2:])
@@ -422,7 +416,7 @@ func (s *script) eachRow(rows *Rows, use func(fields []string)) error {
 // encode prints and returns the input for a row, or nil if the row is invalid.
 func (s *script) encode(m *Preprocessing, encode RowEncoder, fields []string) []float32 {
 	x, warnings := make([]float32, m.InputLen()), ""
-	if err := encode(fields, x, func(w Warning) { warnings += "\nwarning: " + w.String() }); err != nil {
+	if err := encode(fields, x, func(w column.Warning) { warnings += "\nwarning: " + w.String() }); err != nil {
 		s.printf("invalid (missing: %v): %v", errors.Is(err, column.ErrMissing), err)
 		return nil
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/engine/inference"
@@ -110,8 +109,8 @@ func (b *batcher) decodeSample(s *samples.Sample, p *Prediction, x []float32) {
 	if s.Decode == nil {
 		return
 	}
-	var warnings []dataset.Warning
-	err := s.Decode(x, func(w dataset.Warning) { warnings = append(warnings, w) })
+	var warnings []column.Warning
+	err := s.Decode(x, func(w column.Warning) { warnings = append(warnings, w) })
 	if err == nil {
 		err = b.network.Model.CheckInput(x)
 	}
@@ -121,9 +120,9 @@ func (b *batcher) decodeSample(s *samples.Sample, p *Prediction, x []float32) {
 }
 
 // judge sets the error of a prediction, or else its warnings. prefix is the origin of the sample.
-func (m *Model) judge(p *Prediction, prefix string, warnings []dataset.Warning, err error) {
+func (m *Model) judge(p *Prediction, prefix string, warnings []column.Warning, err error) {
 	for _, w := range warnings {
-		if err == nil && w.Kind == dataset.MissingValue && m.options.Missing == "error" {
+		if err == nil && w.Kind == column.MissingValue && m.options.Missing == "error" {
 			err = fmt.Errorf("column %s: %w", w.Column, column.ErrMissing)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 )
@@ -104,7 +104,7 @@ func (b *promptBatcher) flush(ctx context.Context) error {
 			p.Completion, completions = &completions[0], completions[1:]
 		}
 		for _, text := range b.model.checkLength("prompt", s.Prompt) {
-			p.Causes = append(p.Causes, dataset.Warning{Kind: dataset.TruncatedText, Text: text})
+			p.Causes = append(p.Causes, column.Warning{Kind: column.TruncatedText, Text: text})
 			p.Warnings = append(p.Warnings, s.Prefix()+text)
 		}
 	}

@@ -19,7 +19,6 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
 	"github.com/dlnode/dlnode/internal/data/column"
 )
@@ -136,12 +135,12 @@ func TestWarningsHaveTheirCauses(t *testing.T) {
 	for _, c := range []struct {
 		model  string
 		input  infer.Input
-		kind   dataset.WarningKind
+		kind   column.WarningKind
 		column string
 	}{
-		{"houses", infer.Row{"rooms": -950, "town": "Ulm"}, dataset.OutOfRange, "rooms"},
-		{"houses", infer.Row{"rooms": 2, "town": "Paris"}, dataset.UnseenCategory, "town"},
-		{"reviews", infer.Text("the good good good film"), dataset.TruncatedText, ""},
+		{"houses", infer.Row{"rooms": -950, "town": "Ulm"}, column.OutOfRange, "rooms"},
+		{"houses", infer.Row{"rooms": 2, "town": "Paris"}, column.UnseenCategory, "town"},
+		{"reviews", infer.Text("the good good good film"), column.TruncatedText, ""},
 	} {
 		p := must(load(c.model).Predict(t.Context(), c.input))
 		if len(p.Causes) != 1 || p.Causes[0].Kind != c.kind || p.Causes[0].Column != c.column || p.Warnings[0] != p.Causes[0].String() {
@@ -171,7 +170,7 @@ func TestMissingValuesAreImputedOnRequest(t *testing.T) {
 	m, gap := load("commas"), infer.Row{"rooms": nil}
 	got := must(must(m.With(infer.Options{Missing: "median"})).Predict(t.Context(), gap))
 	want := must(m.Predict(t.Context(), infer.Row{"rooms": 4})) // between 3.5 and 4.5
-	if got.Values[0] != want.Values[0] || len(got.Causes) != 1 || got.Causes[0].Kind != dataset.MissingValue {
+	if got.Values[0] != want.Values[0] || len(got.Causes) != 1 || got.Causes[0].Kind != column.MissingValue {
 		t.Errorf("got %v with %+v, want %v with one warning", got.Values, got.Causes, want.Values)
 	}
 	if _, err := m.Predict(t.Context(), gap); !errors.Is(err, column.ErrMissing) {

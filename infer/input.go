@@ -8,6 +8,7 @@ import (
 	"image/png"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/samples"
 )
@@ -35,7 +36,7 @@ func (m *Model) raw(accepted bool, input string, decode samples.Decode) (samples
 // entities reads all of it.
 func Text(text string) Input {
 	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
-		s, err := m.raw(m.preprocess().Text != nil, "a text", func(x []float32, warn func(dataset.Warning)) error {
+		s, err := m.raw(m.preprocess().Text != nil, "a text", func(x []float32, warn func(column.Warning)) error {
 			m.pre.EncodeText(text, x, warn)
 			return nil
 		})
@@ -60,7 +61,7 @@ func ImageBytes(file []byte) Input { return imageInput(func() ([]byte, error) { 
 
 func imageInput(encoded func() ([]byte, error)) Input {
 	return inputFunc(func(_ context.Context, m *Model) (samples.Sample, error) {
-		return m.raw(m.pre.TakesImages(), "an image", func(x []float32, _ func(dataset.Warning)) error {
+		return m.raw(m.pre.TakesImages(), "an image", func(x []float32, _ func(column.Warning)) error {
 			file, err := encoded()
 			if err != nil {
 				return err

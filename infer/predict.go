@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
 	"github.com/dlnode/dlnode/internal/engine/samples"
@@ -31,7 +32,7 @@ type Prediction struct {
 	// the training range, or a truncated text.
 	Warnings []string
 	// Causes holds the kind, the column and the value of each of the Warnings.
-	Causes []dataset.Warning
+	Causes []column.Warning
 
 	// File is the path of the file that the sample was read from, if any, and Index its position there, from 0.
 	File  string
@@ -180,7 +181,7 @@ type FileOptions struct {
 	// rows if all files are Parquet files, and otherwise 0.
 	Progress func(done, total int)
 	// Warn, if not nil, is called at the end with what only many rows show, such as a column that has become empty.
-	Warn func(dataset.Warning)
+	Warn func(column.Warning)
 	// Buckets opens tables in object storage, as [dataset.Env.Buckets] does. If it is nil, they are unreadable.
 	Buckets func(address string) (dataset.Source, error)
 	// Parquet, if not nil, receives a Parquet file with a row for each prediction. The file is complete if the iteration

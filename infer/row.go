@@ -38,7 +38,7 @@ type Row map[string]any
 
 func (r Row) sample(ctx context.Context, m *Model) (samples.Sample, error) {
 	table := m.preprocess().Table
-	return m.raw(table != nil, "a table row", func(x []float32, warn func(dataset.Warning)) error {
+	return m.raw(table != nil, "a table row", func(x []float32, warn func(column.Warning)) error {
 		m.rows.once.Do(func() {
 			ordered := *table
 			ordered.Columns = tabular.WithDateOrder(table.Columns, m.options.DateOrder)
@@ -88,7 +88,7 @@ func (r *rowReader) init(t *dataset.Columns) {
 	}
 }
 
-func (r *rowReader) encode(ctx context.Context, row Row, x []float32, warn func(dataset.Warning)) error {
+func (r *rowReader) encode(ctx context.Context, row Row, x []float32, warn func(column.Warning)) error {
 	const usualBytes = 8 // of a field
 	values, err := r.valuesOf(row)
 	if err != nil {

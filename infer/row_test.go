@@ -36,7 +36,7 @@ func (w wrapped) Value() (driver.Value, error) {
 }
 
 // encodeValue encodes a row that has a value in one column, and no others.
-func encodeValue(t *testing.T, name string, value any) (x []float32, warnings []dataset.Warning, err error) {
+func encodeValue(t *testing.T, name string, value any) (x []float32, warnings []column.Warning, err error) {
 	table := &dataset.Columns{IDs: []tabular.IDColumn{{Name: "id"}}, IDBins: tabular.MaxIDBins}
 	table.Nested = []nested.Shape{{Name: "user", Keys: []nested.Shape{{Name: "taste", Len: 2}}}}
 	reads := map[string]column.Reading{
@@ -52,7 +52,7 @@ func encodeValue(t *testing.T, name string, value any) (x []float32, warnings []
 	var r rowReader
 	r.init(table)
 	x, row[name] = make([]float32, table.Len()), value
-	err = r.encode(t.Context(), row, x, func(w dataset.Warning) { warnings = append(warnings, w) })
+	err = r.encode(t.Context(), row, x, func(w column.Warning) { warnings = append(warnings, w) })
 	return x, warnings, err
 }
 
@@ -134,7 +134,7 @@ func TestARowNamesTheColumnOfADoubtfulValue(t *testing.T) {
 		}
 	}
 	for _, value := range []any{float32(123456789), 1234567890123456789.0} {
-		if _, got, err := encodeValue(t, "id", value); len(got) != 1 || got[0].Kind != dataset.AlteredID {
+		if _, got, err := encodeValue(t, "id", value); len(got) != 1 || got[0].Kind != column.AlteredID {
 			t.Errorf("%T: got %v (%v)", value, got, err)
 		}
 	}

@@ -161,7 +161,7 @@ func (cmd *predictCommand) setFileOptions() {
 		cmd.progress.end()
 		cmd.notef("%s: %s", file, text)
 	}
-	cmd.Warn = func(w dataset.Warning) { cmd.warnings.add(w, place{}, w.String) }
+	cmd.Warn = func(w column.Warning) { cmd.warnings.add(w, place{}, w.String) }
 	cmd.Answered = func(answered, read int) {
 		cmd.progress.show(dataset.Progress{Doing: "answering", File: "prompts", Done: int64(answered), Total: int64(read)})
 	}
@@ -209,7 +209,7 @@ func (cmd *predictCommand) writeAll(
 func (cmd *predictCommand) report(one *infer.Prediction, files []string) {
 	at := place{one.File, one.Line}
 	for i, w := range one.Causes {
-		cmd.warnings.add(dataset.Warning{Kind: w.Kind, Column: w.Column}, at, func() string { return one.Warnings[i] })
+		cmd.warnings.add(column.Warning{Kind: w.Kind, Column: w.Column}, at, func() string { return one.Warnings[i] })
 	}
 	if cmd.format == "csv" {
 		cmd.reportFormulas(one)

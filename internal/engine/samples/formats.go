@@ -13,6 +13,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/buffer"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/feed"
 	"github.com/dlnode/dlnode/internal/data/folder"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -59,7 +60,7 @@ func (r *Reader) withText(s Sample, text []byte) Sample {
 	}
 	s.Text = func() (string, error) { return verbatim(text) }
 	s.Shape = r.Preprocessing.Input
-	s.Decode = func(x []float32, warn func(dataset.Warning)) error {
+	s.Decode = func(x []float32, warn func(column.Warning)) error {
 		return r.Preprocessing.EncodeTextFile(text, x, warn)
 	}
 	return s
@@ -84,7 +85,7 @@ func (r *Reader) idx(path string, b *bufio.Reader) error {
 	}
 	width := idx.RecordLen()
 	for n := range idx.Len() {
-		decode := func(x []float32, warn func(dataset.Warning)) error {
+		decode := func(x []float32, warn func(column.Warning)) error {
 			for i, b := range idx.Data[n*width : (n+1)*width] {
 				x[i] = float32(b) / 255
 			}
@@ -100,11 +101,11 @@ func (r *Reader) idx(path string, b *bufio.Reader) error {
 // values is like [Values]. Its warnings say how the job scales the values of files, which is their likely cause.
 func (r *Reader) values(values []float64) Decode {
 	decode, scaling := Values(r.Preprocessing, values), trait.Of(r.Job.Data).Format.Scaling
-	return func(x []float32, warn func(dataset.Warning)) error {
+	return func(x []float32, warn func(column.Warning)) error {
 		if scaling == "" || warn == nil {
 			return decode(x, warn)
 		}
-		return decode(x, func(w dataset.Warning) {
+		return decode(x, func(w column.Warning) {
 			w.Text += " (" + scaling + ")"
 			warn(w)
 		})
@@ -120,7 +121,7 @@ func (r *Reader) inFormat(own trait.Format, path string) error {
 	err := own.Read(path, func(n int, shape []int, values []float64, invalid error) error {
 		decode := r.values(values)
 		if invalid != nil {
-			decode = func([]float32, func(dataset.Warning)) error { return invalid }
+			decode = func([]float32, func(column.Warning)) error { return invalid }
 		}
 		stop = r.Use(Sample{File: path, Index: n, Shape: shape, Decode: decode})
 		return stop

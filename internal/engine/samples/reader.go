@@ -17,6 +17,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/artifact"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/compressed"
 	"github.com/dlnode/dlnode/internal/data/feed"
 	"github.com/dlnode/dlnode/internal/data/folder"
@@ -50,7 +51,7 @@ type Sample struct {
 }
 
 // A Decode function writes the model's input to x. It is called once, from any goroutine.
-type Decode func(x []float32, warn func(dataset.Warning)) error
+type Decode func(x []float32, warn func(column.Warning)) error
 
 // Prefix returns the origin of the sample, as the start of a message.
 func (s Sample) Prefix() string {
@@ -74,7 +75,7 @@ func (s Sample) failed(err error) Sample {
 // Values returns a Decode function for an array of numbers. Only a model that was trained on NumPy arrays preprocesses
 // it. m may be nil.
 func Values(m *dataset.Preprocessing, values []float64) Decode {
-	return func(x []float32, warn func(dataset.Warning)) error { return m.Numbers64(values, x, warn) }
+	return func(x []float32, warn func(column.Warning)) error { return m.Numbers64(values, x, warn) }
 }
 
 // A Reader finds the samples for a model in files.
@@ -350,7 +351,7 @@ func (r *Reader) wholeFile(path, kind string, content func() ([]byte, error)) er
 			return verbatim(b)
 		}
 	}
-	return r.Use(Sample{File: path, Whole: true, Shape: r.Preprocessing.Input, Text: text, Decode: func(x []float32, warn func(dataset.Warning)) error {
+	return r.Use(Sample{File: path, Whole: true, Shape: r.Preprocessing.Input, Text: text, Decode: func(x []float32, warn func(column.Warning)) error {
 		b, err := content()
 		switch {
 		case err != nil:

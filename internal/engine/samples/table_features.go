@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/data/source"
@@ -38,7 +39,7 @@ func (r *Rows) Each(use func(Sample) error) error {
 			s.Shape, s.Decode, rest = r.Shape, encoded(rest[:width], row.Warnings), rest[width:]
 		} else if row.record != noRecord { // it has been found, but can't be decoded
 			s.Shape, s.Err = r.Shape, nil
-			s.Decode = func([]float32, func(dataset.Warning)) error { return errors.Unwrap(row.Err) }
+			s.Decode = func([]float32, func(column.Warning)) error { return errors.Unwrap(row.Err) }
 		}
 		if err := use(s); err != nil {
 			return err
@@ -47,8 +48,8 @@ func (r *Rows) Each(use func(Sample) error) error {
 	return nil
 }
 
-func encoded(input []float32, warnings []dataset.Warning) Decode {
-	return func(x []float32, warn func(dataset.Warning)) error {
+func encoded(input []float32, warnings []column.Warning) Decode {
+	return func(x []float32, warn func(column.Warning)) error {
 		copy(x, input)
 		for i := 0; warn != nil && i < len(warnings); i++ {
 			warn(warnings[i])
@@ -58,7 +59,7 @@ func encoded(input []float32, warnings []dataset.Warning) Decode {
 }
 
 // Warnings returns what the rows that have been read show only together.
-func (r *Reader) Warnings() []dataset.Warning {
+func (r *Reader) Warnings() []column.Warning {
 	if r.drift.Rows == 0 {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
 
@@ -17,7 +17,7 @@ type Row struct {
 	Kept        []string
 	Err         error
 	Encoded     bool // its input is in Rows.X
-	Warnings    []dataset.Warning
+	Warnings    []column.Warning
 
 	record int // its index among the records of its block, or noRecord
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/source"
 )
@@ -30,7 +31,7 @@ func (p *partReader) filler(b *source.Block) (_ filler, err error) {
 	return func(s Sample, fields [][]byte) Sample {
 		text := string(p.plain(fields[at]))
 		s.Shape, s.Text = p.Preprocessing.Input, func() (string, error) { return text, nil }
-		s.Decode = func(x []float32, warn func(dataset.Warning)) error {
+		s.Decode = func(x []float32, warn func(column.Warning)) error {
 			p.Preprocessing.EncodeText(text, x, warn)
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/infer"
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/data/tabular"
 	"github.com/dlnode/dlnode/internal/run"
 )
@@ -83,7 +84,7 @@ func (e ensemble) predict(ctx context.Context, f frame) (reply, error) {
 		return reply{}, errors.New("no model is loaded")
 	}
 	width := max(1, len(e[0].ClassNames))
-	sums := outputSums{width: width, values: make([]float64, width*f.Rows), warned: map[dataset.Warning]bool{}}
+	sums := outputSums{width: width, values: make([]float64, width*f.Rows), warned: map[column.Warning]bool{}}
 	var rows []infer.Input
 	for first := 0; first < f.Rows; first += len(rows) {
 		rows = f.batch(first, rows)
@@ -136,7 +137,7 @@ type outputSums struct {
 	width    int // values of a row
 	values   []float64
 	warnings []string
-	warned   map[dataset.Warning]bool // by kind and column
+	warned   map[column.Warning]bool // by kind and column
 }
 
 func (s *outputSums) add(row int, p *infer.Prediction) error {
@@ -153,7 +154,7 @@ func (s *outputSums) add(row int, p *infer.Prediction) error {
 		return fmt.Errorf("the model's %d outputs are neither its classes nor one number", len(p.Values))
 	}
 	for _, w := range p.Causes {
-		if key := (dataset.Warning{Kind: w.Kind, Column: w.Column}); !s.warned[key] {
+		if key := (column.Warning{Kind: w.Kind, Column: w.Column}); !s.warned[key] {
 			s.warnings, s.warned[key] = append(s.warnings, w.String()), true
 		}
 	}
