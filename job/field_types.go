@@ -113,7 +113,9 @@ func (d *decoder) naValues(path string, n *yaml.Node, v reflect.Value) {
 	v.Set(reflect.ValueOf(all))
 }
 
-func isEmptyString(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str" && n.Value == "" }
+func isEmptyString(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str" && n.Value == ""
+}
 
 // encodeNAValues writes a list, or a map of lists.
 func encodeNAValues(v reflect.Value) *yaml.Node {

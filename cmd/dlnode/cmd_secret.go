@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/net/secret"
 	"github.com/dlnode/dlnode/internal/observe/web"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -47,7 +48,8 @@ func newSecretCommand(m *Main) *cobra.Command {
 func pageSecrets(m *Main, secretFile string) ([][]byte, error) {
 	given := m.credentials(secretFile)
 	if users, _ := given.OrUsers(); users.SecretFile != given.SecretFile {
-		m.notef("this is for runs on loopback; for a run with --listen, or of join, add --secret-file %s", users.SecretFile)
+		flag := advice.Flag("secret-file", users.SecretFile)
+		m.notef("this is for runs on loopback; for a run with --listen, or of join, add %s", flag)
 	}
 	return given.PageSecrets()
 }

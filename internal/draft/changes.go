@@ -179,6 +179,9 @@ func (f *File) newJobCommand(by string) advice.Command {
 // keptMarkers returns the flags for the columns whose values the user has declared real in the job file, so that its
 // successor does not take them for markers again. by is as for newJobCommand.
 func (f *File) keptMarkers(by string) (flags []string) {
+	if f.Job == nil { // the file belongs to another command, and was not parsed
+		return nil
+	}
 	table, ok := f.Job.Data.(*dataset.CSV)
 	if !ok || strings.Contains(by, " --from ") {
 		return nil

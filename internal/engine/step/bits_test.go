@@ -239,7 +239,8 @@ func TestComputingAMicrobatchDoesNotAllocate(t *testing.T) {
 					}
 				}
 			}
-			allocs := testing.AllocsPerRun(3, measured)
+			runtime.GC() // a collection that is under way would count with its own allocations
+			allocs := testing.AllocsPerRun(10, measured)
 			if allocs != 0 {
 				t.Errorf("%s, %s: %v allocations, want 0", f.Name, a.Kind, allocs)
 			}
