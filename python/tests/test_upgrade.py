@@ -77,6 +77,7 @@ def stored(tmp_path):
 def another_converter(monkeypatch):
     """Rewords the origins, and puts the operations without arguments first."""
     from dlnode._graph import _file  # the recorded releases lack these modules
+    from dlnode.keras import _versions
     from dlnode.keras._traced import _origins
 
     encode = _file._function
@@ -84,6 +85,7 @@ def another_converter(monkeypatch):
     def reordered(function):
         return encode(dataclasses.replace(function, ops=sorted(function.ops, key=lambda op: bool(op.args))))
 
+    monkeypatch.setattr(_versions, "converter", lambda: "another")
     monkeypatch.setattr(_file, "_function", reordered)
     monkeypatch.setattr(_origins, "_describe", lambda part: f"a {type(part).__name__}")
 
@@ -140,6 +142,32 @@ def test_an_edited_fit_does_not_resume_a_traced_run(stored, edit, reason, capsys
     interrupt(train_traced, "stored", stored / "stored", **edit)
     assert reason in capsys.readouterr().err
     assert runs(stored / "stored") == ["fit-1", "fit-2"]
+
+
+def train_with(optimizer, directory, on_epoch_end):
+    keras.utils.set_random_seed(1)
+    x = np.arange(16, dtype="float32").reshape(8, 2) / 100  # so small that no gradient is clipped
+    model = stack((2,), layers.Dense(1), optimizer=optimizer)
+    hooks = [callbacks.LambdaCallback(on_epoch_end=on_epoch_end)]
+    return fit(model, x, x[:, 1], batch_size=4, epochs=3, callbacks=hooks, dir=directory)
+
+
+@pytest.mark.traced
+def test_an_edit_that_no_step_shows_begins_a_new_run(tmp_path):
+    interrupt(train_with, keras.optimizers.Nadam(), tmp_path)
+    interrupt(train_with, keras.optimizers.Nadam(clipnorm=1.0), tmp_path)
+    assert runs(tmp_path) == ["fit-1", "fit-2"]
+
+
+@pytest.mark.traced
+def test_an_edit_that_a_later_step_shows_begins_a_new_run_with_another_converter(tmp_path, request):
+    def optimizer(staircase):
+        return keras.optimizers.Nadam(keras.optimizers.schedules.ExponentialDecay(0.01, 100, 0.1, staircase))
+
+    interrupt(train_with, optimizer(staircase=False), tmp_path)
+    request.getfixturevalue("another_converter")
+    interrupt(train_with, optimizer(staircase=True), tmp_path)
+    assert runs(tmp_path) == ["fit-1", "fit-2"]
 
 
 def record(directory):

@@ -57,6 +57,7 @@ class Run:
     optimizer_step: int  # at the start
     result: Json | None = None  # once it is finished
     version: int = 1  # of the rules by which the client has written the job and the key
+    converter: str = ""  # identifies the code that has written the job, if that is known
 
     @property
     def has_work(self) -> bool:
@@ -227,10 +228,10 @@ class Workspace:
         if texts:
             say(f"starting a new run in {self.path}, and keeping the others: {'; '.join(texts)}")
 
-    def add(self, new: Path, key: str, optimizer_step: int, version: int = 1) -> Run:
+    def add(self, new: Path, key: str, optimizer_step: int, version: int = 1, converter: str = "") -> Run:
         """Make a run of the directory `new`, which has a job."""
         follows = self.previous.name if self.previous else None
-        run = Run(self._keep(new, "fit"), key, follows, optimizer_step, version=version)
+        run = Run(self._keep(new, "fit"), key, follows, optimizer_step, version=version, converter=converter)
         self._hold(run.path)  # other fits know a run only once it is saved
         run.save()
         self.runs.append(self._after_previous(run))

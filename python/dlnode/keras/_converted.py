@@ -157,6 +157,11 @@ class Converted(abc.ABC):
         """Whether the optimizer of `compile` trains, although the job does not describe it."""
         return False
 
+    @property
+    def hides_layers(self) -> bool:
+        """Whether the job describes neither the layers nor the loss."""
+        return False
+
     def in_keras_terms(self, message: str) -> str:
         """Replace the names of the job's layers in a message of the program."""
         return message
@@ -221,7 +226,7 @@ class Converted(abc.ABC):
         return run.key == key
 
     def has_steps_of(self, run: Run, directory: Path) -> bool:
-        """Report whether a run with this call's arguments also computes its steps. `directory` does not exist yet."""
+        """Report whether a run with this call's arguments also computes its steps. `directory` is empty."""
         return True
 
     def resume(self, run: Run) -> None:  # noqa: B027

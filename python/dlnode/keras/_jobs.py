@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import tempfile
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -12,7 +13,7 @@ from dlnode._messages import say
 from dlnode._refusals import TranslationError, warn
 from dlnode._run import _job_file
 from dlnode._run._workspace import Run, Workspace
-from dlnode.keras import _optimizer, _private, _variables
+from dlnode.keras import _optimizer, _private, _variables, _versions
 from dlnode.keras._arguments import Sizing
 from dlnode.keras._converted import Converted
 from dlnode.keras._data._opening import EXAMPLE, JobData
@@ -89,7 +90,7 @@ class Jobs:
         if not has_same_frozen and t.rules.compares_frozen_weights:
             self.reasons[run.path] = f"{run.path.name} began with other {t.FROZEN}"
             return False
-        if not t.has_steps_of(run, self.workspace.scratch / run.path.name):
+        if not t.has_steps_of(run, Path(tempfile.mkdtemp(dir=self.workspace.scratch))):
             self.reasons[run.path] = f"{run.path.name} began with a model, loss or optimizer that computes other steps"
             return False
         if not self.workspace.take(run):
@@ -113,7 +114,7 @@ class Jobs:
         if t.callbacks.stops_in_python:
             job.pop("early_stopping", None)
         _job_file.write_job(directory / "job.yaml", job, t.origins)
-        return self.workspace.add(directory, planned.key, step, t.version)
+        return self.workspace.add(directory, planned.key, step, t.version, _versions.converter())
 
 
 def _prepare(run: Run, t: Converted) -> None:

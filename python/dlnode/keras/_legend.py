@@ -53,7 +53,7 @@ def write(run: Path, t: Converted, job: Json) -> None:
     if numbers.start:
         settings |= {"initial_epoch": numbers.start, "epochs": numbers.stop}
     legend = {"metrics": metrics, "set": _scored_set(run, t, job), "initial_epoch": numbers.start, "settings": settings}
-    if "program" in job:
+    if t.hides_layers:
         settings["loss"] = described["loss"].definition
         legend["layers"] = _layers(t.model)
     replace_file(run / "legend.json", _job_file.encode(legend))

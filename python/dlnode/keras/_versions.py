@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import functools
+import hashlib
+import importlib
 import math
 import re
 from dataclasses import dataclass
+from pathlib import Path
 
 import keras
 
@@ -15,6 +19,16 @@ REFERENCE = "Keras 3.15.1 with JAX"
 
 def keras_release() -> tuple[int, ...]:
     return tuple(map(int, re.findall(r"\d+", getattr(keras, "__version__", "0"))[:2]))
+
+
+@functools.cache
+def converter() -> str:
+    """Return a hash of dlnode's source and of the versions of Keras and its backend, which decide a traced step."""
+    backend = keras.backend.backend()
+    digest = hashlib.sha256(f"{keras.__version__} {backend} {importlib.import_module(backend).__version__}".encode())
+    for path in sorted(Path(__file__).parents[1].rglob("*.py")):
+        digest.update(path.read_bytes())
+    return digest.hexdigest()
 
 
 def require_keras() -> None:

@@ -146,6 +146,10 @@ class Tracing(Converted):
         counter = identity(_private.step_counter(self.model.optimizer))
         return any(entry.variable is counter and entry.name in changed for entry in self.captured.state.entries)
 
+    @property
+    def hides_layers(self) -> bool:
+        return True
+
     def expect_sizes(self, training: set[int], validation: set[int]) -> None:
         """Give the job the steps for some batch sizes, and no others."""
         refusals, steps = Refusals(), {}
@@ -315,7 +319,7 @@ class Tracing(Converted):
 
     def has_steps_of(self, run: Run, directory: Path) -> bool:
         job = _job_file.read(run.path / "job.yaml")
-        return _resuming.has_same_steps(self, from_text(job["program"]["steps"]), directory)
+        return _resuming.has_same_steps(self, from_text(job["program"]["steps"]), run, directory)
 
     def resume(self, run: Run) -> None:
         """Take the steps and the columns of the stored job. The first batches of fed data may have other sizes now."""

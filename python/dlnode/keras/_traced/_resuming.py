@@ -1,8 +1,9 @@
 """Recognizes the stored run of a traced fit, whichever release has converted its steps or written its job.
 
 A run is a candidate if it has the call's variables, data and arguments. The user's code counts too, and only the
-program shows it. So if the programs differ in more than their origins, they must have the same constants, and their
-steps must agree on the first batch. The run then continues with its own program.
+program shows it. If the same converter gives another program, the user has edited the code. The program of another
+converter must have the same constants, and its steps must agree on the first batch, at the start and at a later step.
+The run then continues with its own program.
 """
 
 from __future__ import annotations
@@ -18,10 +19,11 @@ from dlnode._graph import _compare
 from dlnode._graph._file import from_text
 from dlnode._graph._state import Arrays
 from dlnode._json import Json
+from dlnode._refusals import TranslationError
 from dlnode._run import _job_file
 from dlnode._run._probe import run_step
 from dlnode._run._workspace import Run
-from dlnode.keras import _optimizer, _private
+from dlnode.keras import _optimizer, _private, _versions
 from dlnode.keras._arguments import Sizing
 from dlnode.keras._converted import job_seed
 
@@ -38,6 +40,8 @@ _STATE_TOLERANCE = 0.01
 
 # Moments of 0 would hide the settings of an optimizer, and turn the rounding error of a gradient into a whole step.
 _MOMENT = 1e-4
+
+_LATER_STEP = 37  # at which schedules and warm-ups differ from their start
 
 
 def key(t: Tracing, job: Json, sizing: Sizing) -> str:
@@ -101,27 +105,33 @@ def has_stored_arguments(t: Tracing, job: Json, sizing: Sizing, run: Run) -> boo
     )
 
 
-def has_same_steps(t: Tracing, file: Json, directory: Path) -> bool:
-    """Report whether a stored program, which has the variables of a traced model, computes the steps of that model."""
+def has_same_steps(t: Tracing, file: Json, run: Run, directory: Path) -> bool:
+    """Report whether the program of a run, which has the variables of a traced model, computes that model's steps."""
     if {step["kind"] for step in file["steps"]} != t.examples.keys():
         return False
+    may_differ = run.converter != _versions.converter()
     pairs = ((stored, t.step(stored["kind"], stored["batch_size"])) for stored in file["steps"])
-    return all(_is_same(t, *pair, directory / str(number)) for number, pair in enumerate(pairs))
+    try:
+        return all(_is_same(t, *pair, may_differ, directory / str(number)) for number, pair in enumerate(pairs))
+    except TranslationError:  # only one of the two programs has a step for this batch
+        return False
 
 
-def _is_same(t: Tracing, stored: Json, traced: Json, directory: Path) -> bool:
+def _is_same(t: Tracing, stored: Json, traced: Json, may_differ: bool, directory: Path) -> bool:
     old, new = stored["function"], traced["function"]
     if stored["logs"] != traced["logs"] or old["inputs"] != new["inputs"]:
         return False
     if _compare.without_origins(old) == _compare.without_origins(new):
         return True
     # One batch shows neither the end of a schedule nor a threshold that it does not reach, but the constants do.
-    return _compare.constants(old) == _compare.constants(new) and _agree(t, stored, traced, directory)
+    if not may_differ or _compare.constants(old) != _compare.constants(new):
+        return False
+    return all(_agree(t, stored, traced, later, directory / str(later)) for later in (0, _LATER_STEP))
 
 
-def _agree(t: Tracing, stored: Json, traced: Json, directory: Path) -> bool:
-    """Report whether two steps give the same logs and the same next state for the first batch."""
-    entries, state, size = t.captured.state.entries, _with_moments(t), stored["batch_size"]
+def _agree(t: Tracing, stored: Json, traced: Json, later: int, directory: Path) -> bool:
+    """Report whether two steps give the same logs and next state for the first batch, some steps after the start."""
+    entries, state, size = t.captured.state.entries, _state_after(t, later), stored["batch_size"]
     batch = t.captured.tensors(t.examples[stored["kind"]].map(lambda a: np.resize(a, (size, *a.shape[1:]))))
     outputs = zip(entries, stored["function"]["outputs"], traced["function"]["outputs"])
     changed = [i for i, (entry, old, new) in enumerate(outputs) if (old, new) != (i, i) and state[entry.name].size]
@@ -141,10 +151,12 @@ def _agree(t: Tracing, stored: Json, traced: Json, directory: Path) -> bool:
     return all(map(is_close, wanted))
 
 
-def _with_moments(t: Tracing) -> Arrays:
-    """Return the present state, in which the empty moments of the optimizers have a small value."""
+def _state_after(t: Tracing, steps: int) -> Arrays:
+    """Return the present state, whose optimizers have counted more steps, and have a small value in empty moments."""
     state = t.captured.state.read()
     for entry in t.captured.state.entries:
         if entry.role == "optimizer" and entry.dtype == "float32" and not state[entry.name].any():
             state[entry.name][...] = _MOMENT
+        elif entry.role == "optimizer" and state[entry.name].dtype.kind in "iu":
+            state[entry.name][...] += steps
     return state
