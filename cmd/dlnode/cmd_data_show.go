@@ -103,7 +103,7 @@ func printData(out *printer, train, test dataset.Dataset, texts int) error {
 		out.printf("target  any of %d labels: %s\n", info.Target, strings.Join(info.Preprocess.TargetNames()[:min(info.Target, 12)], ", "))
 	case info.Target == 1:
 		out.lines("target  a number")
-	default:
+	case info.Target > 1: // the data of a traced step has no target
 		out.printf("target  %d numbers\n", info.Target)
 	}
 	if err := printParts(out, train, test); err != nil {
