@@ -136,8 +136,10 @@ func (h *History) add(s *journal.Source, r *journal.Record) {
 func (h *History) addStep(j *nodeJournal, r *journal.Record) {
 	took := r.Took()
 	if r.IsUpdate() {
-		if !j.updated.IsZero() && j.lastUpdate == r.Step-r.UpdateSteps() {
-			took = max(took, r.Time.Sub(j.updated)) // with validation, and attempts that a failure has interrupted
+		// The time since the last update includes validation, and attempts that a failure has interrupted. It is
+		// rounded to milliseconds, so it may be less than the step's own duration, but its errors cancel.
+		if !j.updated.IsZero() && j.lastUpdate == r.Step-r.UpdateSteps() && !r.Time.Before(j.updated) {
+			took = r.Time.Sub(j.updated)
 		}
 		j.updated, j.lastUpdate = r.Time, r.Step
 	}

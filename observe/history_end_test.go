@@ -75,3 +75,19 @@ func TestThroughputIsPerWallClockTime(t *testing.T) {
 		}
 	}
 }
+
+// Steps take 0.8 ms, while the times of a journal are whole milliseconds.
+func TestThroughputOfShortStepsHasNoBias(t *testing.T) {
+	t.Parallel()
+	lines := []string{start(0, "01")}
+	for step := 1; step <= 1000; step++ {
+		const line = `{"t":"step","kind":"update",@%d,"step":%d,"world":1,"samples":8,"ms":0.8}`
+		lines = append(lines, fmt.Sprintf(line, step*4/5, step))
+	}
+	dir := t.TempDir()
+	writeJournal(t, dir, "a", lines...)
+	rates := open(t, dir).Run().Steps.Rate
+	if rate := rates[len(rates)-1]; math.Abs(rate-10_000) > 100 {
+		t.Errorf("%v samples/s, want 10,000", rate)
+	}
+}

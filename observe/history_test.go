@@ -140,7 +140,7 @@ func TestStepsAreThinned(t *testing.T) {
 	dir := t.TempDir()
 	lines := []string{start(0, "01")}
 	for i := 1; i <= 5000; i++ {
-		lines = append(lines, update(i, i, 1))
+		lines = append(lines, update(4*i, i, 1))
 	}
 	writeJournal(t, dir, "a", lines...)
 	h := open(t, dir)
@@ -148,11 +148,11 @@ func TestStepsAreThinned(t *testing.T) {
 	if n := len(s.Step); n != 1250 || s.Step[0] != 4 || s.Loss[0] != 2.5 || s.Step[n-1] != 5000 || s.Rate[0] != 2000 {
 		t.Errorf("%d points, %v ... %v, losses %v ...", n, s.Step[:3], s.Step[n-1], s.Loss[:3])
 	}
-	writeJournal(t, dir, "a", update(5001, 5001, 1))
+	writeJournal(t, dir, "a", update(4*5001, 5001, 1))
 	if r := poll(t, h); r.Steps != nil {
 		t.Errorf("a point is there before its last step: %v", r.Steps)
 	}
-	writeJournal(t, dir, "a", update(5002, 5002, 1), update(5003, 5003, 1), update(5004, 5004, 1))
+	writeJournal(t, dir, "a", update(4*5002, 5002, 1), update(5003, 5003, 1), update(5004, 5004, 1))
 	if r := poll(t, h); r.Steps == nil || !slices.Equal(r.Steps.Loss, []train.Number{5002.5}) {
 		t.Errorf("new points: %+v", r.Steps)
 	}

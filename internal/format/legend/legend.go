@@ -135,6 +135,10 @@ func WithoutProgram(settings map[string]any) map[string]any {
 		section, _, _ := strings.Cut(name, ".")
 		return name == "program.steps" || slices.Contains([]string{"optimizer", "loss", "clip_norm"}, section)
 	})
+	if rate, has := settings["program.learning_rate"]; has { // under the name that it has in other runs
+		settings["optimizer.learning_rate"] = rate
+		delete(settings, "program.learning_rate")
+	}
 	return settings
 }
 
