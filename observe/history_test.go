@@ -152,7 +152,7 @@ func TestStepsAreThinned(t *testing.T) {
 	if r := poll(t, h); r.Steps != nil {
 		t.Errorf("a point is there before its last step: %v", r.Steps)
 	}
-	writeJournal(t, dir, "a", update(4*5002, 5002, 1), update(5003, 5003, 1), update(5004, 5004, 1))
+	writeJournal(t, dir, "a", update(4*5002, 5002, 1), update(4*5003, 5003, 1), update(4*5004, 5004, 1))
 	if r := poll(t, h); r.Steps == nil || !slices.Equal(r.Steps.Loss, []train.Number{5002.5}) {
 		t.Errorf("new points: %+v", r.Steps)
 	}
