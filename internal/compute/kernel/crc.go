@@ -29,15 +29,24 @@ func CRC32C(crc uint32, p []byte) uint32 {
 	}
 	// Continuing from a CRC is the same as starting from zero with that CRC XORed into the first bits of the message. The CRC of whole
 	// blocks is that of the state into which they are folded.
-	var state [foldLen]byte
+	state := onStack(&[foldLen]byte{})
 	copy(state[:], p)
 	binary.LittleEndian.PutUint32(state[:], binary.LittleEndian.Uint32(state[:])^^crc)
 	whole := len(p) &^ (foldLen - 1)
 	for part := range slices.Chunk(p[foldLen:whole], foldPiece) {
-		foldCRCKernel.run(&state, part)
+		foldCRCKernel.run(state, part)
 	}
 	crc = crc32.Update(^uint32(0), castagnoli, state[:])
 	return crc32.Update(crc, castagnoli, p[whole:])
+}
+
+// onStack returns its argument, but hides that from escape analysis, which would move any argument of an indirect call
+// to the heap. Nothing may keep the result after the caller has returned.
+//
+//go:nosplit
+func onStack(state *[foldLen]byte) *[foldLen]byte {
+	address := uintptr(unsafe.Pointer(state))
+	return *(**[foldLen]byte)(unsafe.Pointer(&address))
 }
 
 // CRC32CFar is CRC32C for bytes that are probably in no cache. The standard library reads three short runs at a time, a pattern that the

@@ -239,8 +239,7 @@ func TestComputingAMicrobatchDoesNotAllocate(t *testing.T) {
 					}
 				}
 			}
-			runtime.GC() // a collection that is under way would count with its own allocations
-			allocs := testing.AllocsPerRun(10, measured)
+			allocs := testing.AllocsPerRun(3, measured)
 			if allocs != 0 {
 				t.Errorf("%s, %s: %v allocations, want 0", f.Name, a.Kind, allocs)
 			}

@@ -354,7 +354,8 @@ func (e *Engine) collect(ctx context.Context, a *Attempt, parallel ParallelFor) 
 		c.IDSum += w.idSum
 		c.Scalars.Merge(w.scalars[a.Kind])
 	}
-	err := e.passes.collect(ctx, e.workers[0], a, &c)
+	var err error
+	c.trailers, c.carried, err = e.passes.collect(ctx, e.workers[0], a)
 	return c, err
 }
 

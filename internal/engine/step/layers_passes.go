@@ -61,6 +61,8 @@ func (*layerPasses) hashResults(w *worker, h *sampleHash) {
 	}
 }
 
-func (*layerPasses) collect(context.Context, *worker, *Attempt, *Contribution) error { return nil }
+func (*layerPasses) collect(context.Context, *worker, *Attempt) ([]byte, []float32, error) {
+	return nil, nil, nil
+}
 
 func (*layerPasses) release() int { return 0 }

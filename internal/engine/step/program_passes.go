@@ -108,18 +108,20 @@ func (p *programPasses) hashResults(w *worker, h *sampleHash) {
 	h.sum = kernel.CRC32C(h.sum, p.byWorker[w.index].trailer)
 }
 
-func (p *programPasses) collect(ctx context.Context, w *worker, a *Attempt, c *Contribution) (err error) {
+func (p *programPasses) collect(ctx context.Context, w *worker, a *Attempt) ([]byte, []float32, error) {
 	if !a.program.hasSamples() {
-		return nil
+		return nil, nil, nil
 	}
+	var trailers []byte
 	for i := range p.byWorker {
-		c.trailers = append(c.trailers, p.byWorker[i].trailers...)
+		trailers = append(trailers, p.byWorker[i].trailers...)
 	}
 	w.ctx = ctx
-	if c.carried, err = a.program.shared.Carried(p.runner(w), a.exchanged.received); err != nil {
-		return programError(ctx, err)
+	carried, err := a.program.shared.Carried(p.runner(w), a.exchanged.received)
+	if err != nil {
+		return nil, nil, programError(ctx, err)
 	}
-	return nil
+	return trailers, carried, nil
 }
 
 func (p *programPasses) release() (bytes int) {

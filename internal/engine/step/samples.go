@@ -268,7 +268,8 @@ func (s *samples) loadUncached(mb microbatch) error {
 
 // samplesOf returns the dataset of a microbatch and the indices of its samples. It reuses the memory of list.
 func (t *Task) samplesOf(mb microbatch, list []int) (dataset.Dataset, []int) {
-	data, plan, first := t.Validation, t.EvalPlan, 0
+	data, first := t.Validation, 0
+	var plan shard.EvalPlan
 	switch {
 	case mb.fed != nil:
 		data, plan = mb.fed, t.planOf(&mb.fed.batch.Label)

@@ -58,8 +58,8 @@ type passes interface {
 	addResults(w *worker)
 	// hashResults adds them to a checksum.
 	hashResults(w *worker, h *sampleHash)
-	// collect completes the contribution of a rank, which may have had no work. It may compute on the worker.
-	collect(ctx context.Context, w *worker, a *Attempt, c *Contribution) error
+	// collect returns two fields of the Contribution of a rank, which may have had no work. It may compute on the worker.
+	collect(ctx context.Context, w *worker, a *Attempt) (trailers []byte, carried []float32, err error)
 	// release drops the memory beyond the workers' own, and returns its bytes. No pass follows.
 	release() int
 }
