@@ -47,7 +47,7 @@ func scalingOf(t *train.Task) string {
 	if scaling == nil {
 		return ""
 	}
-	return fmt.Sprintf(", target scaling %.2x", digest(scaling))
+	return fmt.Sprintf("; target scaling %.2x", digest(scaling))
 }
 
 // metricsOf describes the losses and the metrics of a job with layers. scaling is the result of scalingOf.

@@ -176,9 +176,12 @@ export function showComparison(runs) {
 function valueColumns(runs, name) {
   const definitionOf = (run) => run.metric(name).definition;
   const definitions = new Set(runs.filter((r) => resultOf(r, name) !== undefined).map(definitionOf));
+  const partsOf = (definition) => (definition ? definition.split('; ') : []);
+  const isCommon = (part) => [...definitions].every((definition) => partsOf(definition).includes(part));
   return [...definitions].map((definition) => {
     const of = (run) => (definitionOf(run) === definition ? resultOf(run, name) : undefined);
-    const detail = definitions.size > 1 && definition ? ` (${definition})` : '';
+    const own = partsOf(definition).filter((part) => !isCommon(part));
+    const detail = own.length ? ` (${own.join('; ')})` : '';
     const format = columnFormat(runs.map(of));
     return { name: valueTitle(name, runs[0]) + detail, of, text: (x) => metric(name, x, format) };
   });
