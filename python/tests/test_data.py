@@ -66,10 +66,10 @@ def test_the_order_of_a_shuffled_dataset_does_not_change_the_model(tmp_path):
     assert sorted(stored.tolist()) == sorted(np.hstack([x, y]).tolist())
 
 
-def test_a_dropped_remainder_is_no_augmentation():
+def test_only_machines_mixes_the_batches_of_a_dataset_and_says_so():
     model, x, y = regression()
-    with pytest.warns(DifferenceWarning, match="36 of 40"):
-        fit(model, slices((x, y)).shuffle(40).batch(6, drop_remainder=True))
+    with pytest.warns(DifferenceWarning, match="36 of 40"), pytest.warns(DifferenceWarning, match="drops a remainder"):
+        fit(model, slices((x, y)).shuffle(40).batch(6, drop_remainder=True), machines=2)
 
 
 def classifier(*first):
@@ -94,7 +94,7 @@ def test_image_generators_train_as_in_keras(flow):
 def test_the_augmentation_of_a_generator_becomes_the_job(flow, tmp_path):
     images = flow(rescale=1 / 255, rotation_range=20, width_shift_range=0.25, horizontal_flip=True)
     with pytest.warns(DifferenceWarning, match="not square"):
-        fit(classifier(), images, validation_data=images, dir=tmp_path)
+        fit(classifier(), images, validation_data=images, shuffle=False, dir=tmp_path)
     assert field(tmp_path, "feed") | {"largest_batch": 0} == {"training": False, "validation": True, "largest_batch": 0}
     wanted = {"rotation_range": 20, "horizontal_flip": True, "height_shift_range": 2 / 6, "fill_mode": "nearest"}
     assert field(tmp_path, "augment") == wanted

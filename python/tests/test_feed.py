@@ -151,7 +151,12 @@ SOURCES: dict[str, tuple[bool, Callable[[Any, Any], Any]]] = {
     "a cached random one": (False, lambda x, y: slices((x, y)).map(noisy).cache().batch(8)),
     "a random one": (True, lambda x, y: slices((x, y)).map(noisy).batch(8).prefetch(2)),
     "one that takes other samples": (True, lambda x, y: slices((x, y)).shuffle(40).take(16).batch(8)),
-    "a plain PyDataset": (False, lambda x, y: Plain(lambda i: (x[i::4], y[i::4]))),
+    "a small shuffle buffer": (True, lambda x, y: slices((x, y)).shuffle(39).batch(8)),
+    "a dropped remainder": (True, lambda x, y: slices((x, y)).shuffle(40).batch(13, drop_remainder=True)),
+    "no remainder to drop": (False, lambda x, y: slices((x, y)).shuffle(40).batch(8, drop_remainder=True)),
+    "shuffled groups": (True, lambda x, y: slices((x, y)).batch(4).shuffle(10).unbatch().batch(8)),
+    "a cached order": (False, lambda x, y: slices((x, y)).shuffle(9).cache().batch(8)),
+    "a PyDataset whose batches Keras shuffles": (True, lambda x, y: Plain(lambda i: (x[i::4], y[i::4]))),
     "one with uneven batches": (True, lambda x, y: Plain(lambda i: (x[: 9 - i], y[: 9 - i]))),
     "a random one with workers": (True, lambda x, y: Plain(lambda i: (floats(8, 3), y[:8]), workers=2)),
 }
@@ -291,7 +296,7 @@ def test_machines_stores_a_dataset_with_a_hook_as_earlier_releases_did(tmp_path:
 
     model, x, y = regression()
     with pytest.warns(DifferenceWarning, match="stored once, although it has an epoch hook"):
-        fit(model, Shuffling(lambda i: (x[i::4], y[i::4])), machines=2, dir=tmp_path)
+        fit(model, Shuffling(lambda i: (x[i::4], y[i::4])), shuffle=False, machines=2, dir=tmp_path)
     assert not is_fed(tmp_path)
 
 

@@ -38,9 +38,9 @@ class Source(Protocol):
     """What a front end knows of the batches that it stores."""
 
     batch_size: int
-    shuffle: bool
+    shuffle: bool  # whether any order of the samples may occur
     is_stream: bool  # whether each pass may give other samples, or another order
-    keeps_batches: bool  # whether a stream that shuffles whole batches must not be shuffled by sample
+    may_mix: bool  # whether a stream is shuffled by sample even if it could not give such an order
     differences: list[str]  # from the framework, as warnings; storing may add to them
 
 
@@ -155,7 +155,7 @@ def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], source: S
     keys = first = np.concatenate(batches)
 
     # A stream that shuffles, and drops its short last batch, lacks a few other samples in each pass.
-    most_dropped = size - 1 if min(sizes) == size and len(sizes) >= 4 else 0
+    most_dropped = size - 1 if source.may_mix and min(sizes) == size and len(sizes) >= 4 else 0
     is_reordered = False
     for attempt in itertools.count():
         known, seen = np.sort(keys), []
@@ -173,22 +173,15 @@ def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], source: S
             break
         _require_storable(moved > len(keys) - len(first), _CHANGING)
 
-    if source.keeps_batches and (source.shuffle or is_reordered):
-        are_whole = len(batches) > 1 and _sets(seen) == _sets(batches)
-        _require_storable(not are_whole, "it shuffles whole batches, whose samples a traced step may couple")
-    if is_reordered:  # the files, and with them the model, must not depend on the order of this pass
-        order = np.argsort(keys)
+    _require_storable(not is_reordered or source.shuffle or source.may_mix, "each pass has another order")
+    if is_reordered or source.shuffle and not source.may_mix:
+        order = np.argsort(keys)  # the files, and with them the model, must not depend on the order of this pass
         for column in table.columns.values():
             column.reorder(order)
     shuffle = source.shuffle or is_reordered
     full = sorted(sizes)[1:] if shuffle else sizes[:-1]
     _require_storable(set(full) <= {size}, "its batches have several sizes")
     return Stored(table.rows, size, shuffle, len(first))
-
-
-def _sets(batches: list[Any]) -> set[bytes]:
-    """Return which samples share a batch, given their keys."""
-    return {np.sort(keys).tobytes() for keys in batches}
 
 
 def _keys(arrays: Arrays) -> Any:

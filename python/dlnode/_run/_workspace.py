@@ -58,6 +58,7 @@ class Run:
     result: Json | None = None  # once it is finished
     version: int = 1  # of the rules by which the client has written the job and the key
     converter: str = ""  # identifies the code that has written the job, if that is known
+    has_exact_batches: bool = False  # in a run of an earlier release, they may be mixed, rounded and padded
 
     @property
     def has_work(self) -> bool:
@@ -232,6 +233,7 @@ class Workspace:
         """Make a run of the directory `new`, which has a job."""
         follows = self.previous.name if self.previous else None
         run = Run(self._keep(new, "fit"), key, follows, optimizer_step, version=version, converter=converter)
+        run.has_exact_batches = True
         self._hold(run.path)  # other fits know a run only once it is saved
         run.save()
         self.runs.append(self._after_previous(run))
@@ -259,8 +261,16 @@ class Workspace:
 
 def has_runs_of_version(path: str | os.PathLike[str] | None, version: int) -> bool:
     """Report whether a directory has unfinished work that was written by a version of the rules."""
+    return any(run.version == version for run in _unfinished(path))
+
+
+def has_runs_with_inexact_batches(path: str | os.PathLike[str] | None) -> bool:
+    return not all(run.has_exact_batches for run in _unfinished(path))
+
+
+def _unfinished(path: str | os.PathLike[str] | None) -> list[Run]:
     runs = map(_read, Path(path).expanduser().glob("fit-*/fit.json")) if path else ()
-    return any(run.version == version and (run.result is None or (run.path / _NEEDED).exists()) for run in runs)
+    return [run for run in runs if run.result is None or (run.path / _NEEDED).exists()]
 
 
 def replace_file(path: Path, text: str) -> None:

@@ -377,6 +377,11 @@ def dataset_inputs(dataset: Any) -> list[Any]:
     return list(dataset._inputs())
 
 
+def dataset_setting(dataset: Any, name: str) -> Any:
+    """Return an argument of the last stage of a tf.data.Dataset, such as buffer_size, or None if it has no such one."""
+    return getattr(dataset, f"_{name}", None)
+
+
 def dataset_graphs(dataset: Any) -> list[Any]:
     """Return the GraphDef of each function that the last stage of a tf.data.Dataset calls."""
     return [wrapper.function.graph.as_graph_def() for wrapper in dataset._functions()]

@@ -18,7 +18,7 @@ import keras
 from dlnode._messages import say
 from dlnode._refusals import Refusals, TranslationError
 from dlnode._run._process import Placement
-from dlnode._run._workspace import Workspace, has_runs_of_version
+from dlnode._run._workspace import Workspace, has_runs_of_version, has_runs_with_inexact_batches
 from dlnode.keras import _legend, _optimizer
 from dlnode.keras._announcements import announce, say_short_epochs
 from dlnode.keras._arguments import Request, Sizing
@@ -48,6 +48,8 @@ class Fit:
         with contextlib.ExitStack() as stack:
             stack.callback(_opening.close_all, self.request)
             may_resume_stored = has_runs_of_version(directory, 1)  # that version stored all data
+            for data in self.request.data:
+                data.reading.is_inexact = has_runs_with_inexact_batches(directory)
             _opening.open_all(self.request, may_resume_stored or self.sizing.machines > 1, refusals)
             workspace = functools.cache(lambda: stack.enter_context(Workspace(directory)))
             self.choice = choose(self.request, self.sizing, workspace, refusals)
@@ -78,7 +80,8 @@ class Fit:
         choice, jobs = self.choice, Jobs(workspace, self.choice.data, self.sizing)
         newest = jobs.plan(choice.t)
         resumed = jobs.resume(newest)
-        if not resumed and self.request.training.reading.prefers_storing and self.sizing.machines == 1:
+        reading = self.request.training.reading
+        if not resumed and (reading.is_inexact or reading.prefers_storing and self.sizing.machines == 1):
             self._choose_again(workspace)
             return self._train_run(workspace)
         if self.is_first:
@@ -103,7 +106,9 @@ class Fit:
     def _choose_again(self, workspace: Workspace) -> None:
         """Open the data as for a new run, after the run of an earlier release has proved to be that of another fit."""
         request, refusals = self.request, Refusals()
-        _opening.open_by_default(request, refusals)
+        _opening.open_exactly(request, refusals)
+        if self.sizing.machines == 1:
+            _opening.open_by_default(request, refusals)
         request.epochs.steps = request.training.reading.steps
         self.choice = choose(request, self.sizing, lambda: workspace, refusals)
 

@@ -51,7 +51,8 @@ def _without_transformations(iterator: Any, reading: Reading) -> Source:
     first = to_batch(_private.read_images(standardized, order[:FIRST_SAMPLES]))
     pixels = to_batch(_private.read_images(raw, order[:FIRST_SAMPLES])).x
     require(isinstance(pixels, np.ndarray), "a generator with several inputs is not supported")
-    source = Source(lambda _: read(standardized), first, iterator.batch_size, reading.shuffle or iterator.shuffle)
+    source = Source(lambda _: read(standardized), first, iterator.batch_size, bool(reading.shuffle or iterator.shuffle))
+    source.may_mix = reading.may_mix
     source.parts = lambda: _parts(iterator)
     source.is_stream = generator.preprocessing_function is not None  # which may draw random numbers
     if source.is_stream:

@@ -46,6 +46,14 @@ def open_by_default(request: Request, refusals: Refusals) -> None:
     _open(request, [data for data in preferring if not data.is_fed], refusals)
 
 
+def open_exactly(request: Request, refusals: Refusals) -> None:
+    """Open the data again that was stored by the rules of an earlier release."""
+    inexact = [data for data in request.data if data.reading.is_inexact]
+    for data in inexact:
+        data.reading.is_inexact = False
+    _open(request, [data for data in inexact if not data.is_fed], refusals)
+
+
 def _open(request: Request, some: list[Data], refusals: Refusals) -> None:
     callbacks = request.callbacks
     for data in reversed(some):

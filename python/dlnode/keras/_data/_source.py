@@ -20,11 +20,17 @@ class Reading:
     batch_size: int | None
     steps: int | None  # in each epoch
     epochs: int
-    shuffle: bool = False
+    shuffle: bool | str = False  # as in `model.fit`
     is_validation: bool = False
     may_change: bool = False  # whether a callback could change the data
     prefers_storing: bool = False  # whether data whose passes are equal is stored even then
     is_building: bool = False  # whether Keras would read a batch to build the model
+    is_inexact: bool = False  # whether it may resume a run of an earlier release, which mixed and rounded batches
+
+    @property
+    def may_mix(self) -> bool:
+        """Whether data that shuffles in any way is stored, and shuffled by sample."""
+        return self.prefers_storing or self.is_inexact
 
 
 @dataclass
@@ -48,7 +54,7 @@ class Source:
     is_stream: bool = False  # whether each pass may give other samples, or another order
     augment: Json = field(default_factory=dict)
     scale: float = 1  # `read` gives the inputs times this number, so that pixels take one byte
-    keeps_batches: bool = False  # whether a stream that shuffles whole batches must not be shuffled by sample
+    may_mix: bool = False  # as in Reading
     has_length: bool = True  # whether Keras knows the number of batches before it has read them
     is_sized_by_steps: bool = False  # whether the batch size is derived from a number of steps
     is_readable: bool = True  # False for a stand-in, which has only a first batch

@@ -1,6 +1,7 @@
 """Opens the kinds of data that `fit` accepts, and decides whether each is stored or fed.
 
-Data is stored once if all its passes have the same samples, and nothing can change that. The nodes then need no Python.
+Data is stored once if all its passes have the same samples, if nothing can change that, and if it could have given the
+batches that the nodes form. The nodes then need no Python.
 All other data is fed: Python reads it while they train. Some data shows only later that it cannot be stored, and
 `NeedsFeed` then makes `fit` open it again.
 """
@@ -18,7 +19,7 @@ import keras
 import numpy as np
 
 from dlnode._refusals import NeedsFeed, SeveralShapes
-from dlnode.keras._data import _images, _tf_data
+from dlnode.keras._data import _images, _order, _tf_data
 from dlnode.keras._data._batches import (
     FIRST_SAMPLES,
     Batch,
@@ -40,6 +41,7 @@ _PROBED_BATCHES = 4  # whose sizes decide the microbatches of a feed
 _PEEKED_BATCHES = 2  # that Keras reads before training; no more are read if a callback could change them
 
 _FROZEN = "the {} data is stored once, although {}; for machines= and for runs of earlier releases, it has to be"
+_MIXED = "all training samples are shuffled, although {}; for machines= and for runs of earlier releases, they are"
 
 _SURVEY_SECONDS = 10
 _SURVEYED_ROWS = 256  # of arrays, at once
@@ -62,9 +64,9 @@ def open_source(data: Batch, reading: Reading) -> Source:
 
 def open_fed(data: Batch, reading: Reading, reason: str) -> Source:
     """Return the data as a source that Python reads while the nodes train."""
-    x, shuffle = data.x, reading.shuffle
+    x, shuffle = data.x, bool(reading.shuffle)
     if are_arrays(x):
-        x, shuffle = ArrayBatches(data, _batch_size(data, reading), shuffle), False
+        x, shuffle = ArrayBatches(data, _batch_size(data, reading), _shuffles_arrays(reading)), False
     reader = Reader(x, reading.steps, shuffle, reading.is_validation)
     count = _PEEKED_BATCHES if reading.may_change else _PROBED_BATCHES
     probed = list(map(to_batch, reader.probe(count, reading.may_change, reading.is_building)))
@@ -84,13 +86,15 @@ def _stored(x: Any, reading: Reading) -> Source:
         if not condition:
             raise NeedsFeed(reason, reading.is_validation)
 
+    order = _order.of(x, reading)
+    require_storable(not order.obstacle or reading.may_mix, order.obstacle)
     if _images.is_image_iterator(x):
         return _images.open_images(x, reading)
     classes = {base.__name__ for base in type(x).__mro__}
     elements: Callable[[], Iterable[Any]]
     if isinstance(x, keras.utils.PyDataset):
         require_storable(x.num_batches is not None, "it is endless")
-        elements, has_length, shuffle = lambda: _py_dataset(x), True, reading.shuffle
+        elements, has_length, shuffle = lambda: _py_dataset(x), True, bool(reading.shuffle)
         doubt = "it has an epoch hook" if has_epoch_hooks(x) else _doubt_of_items(x, reading)
     elif _tf_data.is_dataset(x):
         require_storable(not _tf_data.is_endless(x), "it is endless")
@@ -108,8 +112,10 @@ def _stored(x: Any, reading: Reading) -> Source:
     if needed and not has_length:
         has_ended = next(itertools.islice(x, _SURPLUS * needed, None), None) is None
         require_storable(has_ended, "it is much longer than the steps that are needed")
-    source = _stream(elements, shuffle)
-    source.has_length = has_length
+    source = _stream(elements, shuffle if reading.may_mix else order.is_any)
+    source.has_length, source.may_mix = has_length, reading.may_mix
+    if order.obstacle and not reading.is_validation:
+        source.differences.append(_MIXED.format(order.obstacle))
     if doubt:
         source.differences.append(_FROZEN.format("validation" if reading.is_validation else "training", doubt))
     return source
@@ -156,6 +162,11 @@ def _batch_size(data: Batch, reading: Reading) -> int:
     return reading.batch_size or by_steps
 
 
+def _shuffles_arrays(reading: Reading) -> bool:
+    """With shuffle="batch", Keras shuffles only within each batch, so the given order is one of its own."""
+    return bool(reading.shuffle) and (reading.shuffle != "batch" or reading.is_inexact)
+
+
 def _arrays(data: Batch, reading: Reading) -> Source:
     count, batch_size = count_samples(data), _batch_size(data, reading)
 
@@ -163,7 +174,7 @@ def _arrays(data: Batch, reading: Reading) -> Source:
         for start in range(0, count, size):
             yield to_batch(tuple(rows(data, start, start + size)))
 
-    source = Source(read, next(read(FIRST_SAMPLES)), batch_size, reading.shuffle)
+    source = Source(read, next(read(FIRST_SAMPLES)), batch_size, _shuffles_arrays(reading))
     source.is_sized_by_steps = not reading.batch_size and batch_size != _DEFAULT_BATCH_SIZE
     source.parts = lambda: keras.tree.flatten(tuple(data))
     return source

@@ -40,6 +40,14 @@ def why_changing(dataset: Any) -> str:
     return next((why for word, why in _CHANGING.items() if any(word in name for name in operations)), "")
 
 
+def stages(dataset: Any) -> Iterator[Any]:
+    """Yield the stages that run in each pass, from the last one backward. Those before a cache run only once."""
+    yield dataset
+    if not _is_cache(dataset):
+        for earlier in _private.dataset_inputs(dataset):
+            yield from stages(earlier)
+
+
 def runs_python(dataset: Any) -> bool:
     return any("PyFunc" in name for name in _operations(dataset))
 
@@ -67,11 +75,8 @@ def _prefetches(dataset: Any) -> bool:
 
 
 def _operations(dataset: Any) -> Iterator[str]:
-    """Yield the operations that run in each pass. Those before a cache run only once."""
-    if _is_cache(dataset):
-        return
-    for graph in _private.dataset_graphs(dataset):
-        yield from (node.op for node in graph.node)
-        yield from (node.op for function in graph.library.function for node in function.node_def)
-    for earlier in _private.dataset_inputs(dataset):
-        yield from _operations(earlier)
+    """Yield the operations that run in each pass."""
+    for stage in stages(dataset):
+        for graph in _private.dataset_graphs(stage):
+            yield from (node.op for node in graph.node)
+            yield from (node.op for function in graph.library.function for node in function.node_def)

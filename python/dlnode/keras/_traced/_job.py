@@ -86,10 +86,8 @@ class Tracing(Converted):
     def _require_storable(self) -> None:
         if self.training.augment:
             raise NeedsFeed("a traced step cannot augment on the nodes", is_validation=False)
-        self.training.keeps_batches = True
         if not self.validation or self.validation.fed:
             return
-        self.validation.keeps_batches = True
         if self.validation.scale != self.training.scale:
             raise NeedsFeed("it is scaled otherwise than the training data", is_validation=True)
         if self.epochs.validation_freq != 1:
