@@ -363,11 +363,11 @@ bin/.keras/keras-%: bin/.keras/installed
 	touch $@
 
 # These leave out the slow tests of single layers and of processes. KERAS_END_TESTS=python/tests/test_table.py selects others.
-KERAS_END_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data guest layers obstacles random_programs)) \
+KERAS_END_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data guest layers libraries obstacles random_programs)) \
 	python/tests/test_tracing.py::test_own_code_trains_as_in_keras --seeds 0:4
 
 .PHONY: keras
-keras: build bin/.keras/installed sklearn keras-ends ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
+keras: build bin/.keras/installed sklearn keras-ends keras-hub ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
 	KERAS_BACKEND=jax $(PYTEST) python/tests --ignore python/tests/test_sklearn.py $(PYTESTFLAGS)
 	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_{capture_tensorflow,losses,tensorflow,traced_programs}.py \
 		python/tests/test_table.py::test_preprocessing python/tests/test_tracing.py::test_a_step_in_tensorflow
@@ -377,6 +377,14 @@ keras-ends: build $(addprefix bin/.keras/keras-,$(KERAS_ENDS)) ## the part of ke
 	for keras in $(filter bin/%,$^); do \
 		KERAS_BACKEND=jax $(PYTEST) -o "pythonpath='$(CURDIR)/$$keras'" $(KERAS_END_TESTS) $(PYTESTFLAGS); \
 	done
+
+bin/.keras/hub: bin/.keras/installed python/tests/requirements-hub.txt
+	rm -rf $@
+	bin/.keras/bin/pip install --quiet --disable-pip-version-check --no-compile --no-deps --target $@ -r $(lastword $^)
+
+.PHONY: keras-hub
+keras-hub: build bin/.keras/hub ## the part of keras with tasks of KerasHub
+	KERAS_BACKEND=jax $(PYTEST) -o "pythonpath='$(CURDIR)/bin/.keras/hub'" python/tests/test_keras_hub.py
 
 # These tests fork, so they cannot share a process with JAX. Unlike in lint-scripts, mypy sees the types of NumPy here.
 .PHONY: sklearn

@@ -43,8 +43,8 @@ class DifferenceWarning(UserWarning):
 def warn(text: str, category: type[Warning] = DifferenceWarning) -> None:
     """Issue a warning for the line that has called `fit`."""
     package = os.path.dirname(__file__)
-    depth = sum(frame.filename.startswith(package + os.sep) for frame in traceback.extract_stack())
-    warnings.warn(text, category, stacklevel=depth + 1)
+    is_own = [frame.filename.startswith(package + os.sep) for frame in traceback.extract_stack()]
+    warnings.warn(text, category, stacklevel=len(is_own) - is_own.index(True) + 1)
 
 
 def require(condition: object, reason: str) -> None:

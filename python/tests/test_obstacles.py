@@ -55,7 +55,7 @@ def test_an_assignment_is_refused_before_it_happens():
     assert np.array_equal(flat(model.weights), start)
 
 
-@pytest.mark.parametrize("name", ["fit", "compute_loss", "get_metrics_result", "make_train_function", "reset_metrics"])
+@pytest.mark.parametrize("name", ["compute_loss", "get_metrics_result", "make_train_function", "reset_metrics"])
 def test_an_overridden_method_of_the_model(name):
     mixin = type("Mixin", (), {name: lambda self, *args, **kwargs: getattr(keras.Model, name)(self, *args, **kwargs)})
     model = type("Own", (mixin, keras.Sequential), {})([keras.Input((3,)), layers.Dense(1)])

@@ -1,10 +1,12 @@
 """The warnings and layers that only the TensorFlow backend has. `make keras` runs these with it."""
 
 import warnings
+from typing import Any
 
 import keras
 import numpy as np
 import pytest
+import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, regression, stack
 from dlnode.keras import DifferenceWarning
 from keras import layers
@@ -72,3 +74,20 @@ def test_a_layer_that_asks_for_it_is_synchronized_in_any_microbatches():
         return model, {"x": floats(20, 3), "y": floats(20, 1), "batch_size": 8}
 
     assert_same_training(program, microbatch=2)
+
+
+@pytest.mark.traced
+@pytest.mark.parametrize(("optimizer", "is_in_scope"), [("adam", False), ("nadam", False), ("nadam", True)])
+def test_a_model_of_a_strategy_trains_and_continues_in_keras(optimizer: str, is_in_scope: bool) -> None:
+    def program() -> Any:
+        with tf.distribute.MirroredStrategy(["/cpu:0"]).scope():
+            model, x, y = regression(optimizer)
+        return model, {"x": x, "y": y, "validation_split": 0.2}
+
+    def in_keras(model: Any, **arguments: Any) -> Any:
+        if is_in_scope:
+            with model.distribute_strategy.scope():
+                return fit(model, **arguments)
+        return model.fit(**arguments)
+
+    assert_same_training(program, second=in_keras)

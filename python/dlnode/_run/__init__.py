@@ -1,5 +1,6 @@
 """Keeps the runs of a script, and trains them with the dlnode program. It imports no framework.
 
+    _options                  the arguments that say where a model trains
     _workspace, _locks        the directory of the runs, and which fit holds each
     _job_file, _rates         the job of a run; its learning rates
     _tensors, _checkpoints    safetensors files; the states that the nodes have saved

@@ -6,9 +6,12 @@ Python converts, and Go trains. The shared packages of `dlnode` import no framew
           ─► _traced ─► dlnode._graph ┼─► dlnode._run ─► events, checkpoints ─► _callbacks ─► History, weights
     data ──► _data ───► dlnode._data ─┘
 
-Begin with _fit, which has the arguments, and _training, which calls the other modules in this order:
+Begin with _cluster, which has `fit` and `Cluster`, and _fit, which has the arguments of `model.fit`. Then _training
+calls the other modules in this order:
 
     _arguments                the request that those arguments describe
+    _overrides                a model's own `fit` and `evaluate`
+    _strategy                 a model of tf.distribute, as an ordinary one
     _data/                    the kinds of data, and whether each is stored or fed
     _choice                   which of the two conversions the model gets, and why
       _converted                what the rest of a fit needs of either
@@ -35,6 +38,6 @@ _versions.require_keras()
 
 from dlnode._refusals import DifferenceWarning, TranslationError  # noqa: E402
 from dlnode._run._child import ProgramError  # noqa: E402
-from dlnode.keras._fit import fit  # noqa: E402
+from dlnode.keras._cluster import Cluster, fit  # noqa: E402
 
-__all__ = ["DifferenceWarning", "ProgramError", "TranslationError", "fit"]
+__all__ = ["Cluster", "DifferenceWarning", "ProgramError", "TranslationError", "fit"]

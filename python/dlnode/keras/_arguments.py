@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import math
-import warnings
 from dataclasses import dataclass, field
 from typing import Any
 
 import keras
 
-from dlnode._refusals import Refusals, require
+from dlnode._refusals import Refusals, require, warn
 from dlnode.keras._callbacks._roles import Callbacks
 from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._source import Reading, Source
@@ -87,18 +86,12 @@ class Request:
         return [type(data.given.x).__name__ for data in self.data if data.is_fed]
 
 
-def require_positive(**numbers: int | None) -> None:
-    for name, number in numbers.items():
-        if number is not None and not (hasattr(number, "__index__") and number > 0):
-            raise ValueError(f"{name}={number!r} is not allowed (want a positive integer)")
-
-
 def limit(name: str, wanted: int | None) -> int | None:
     """Return the setting max_epochs or max_steps_per_epoch of keras.config if it is below a number, or else None."""
     most: int | None = getattr(keras.config, name, lambda: None)()  # Keras 3.10 lacks them
     if not most or wanted is not None and wanted <= most:
         return None
-    warnings.warn(f"keras.config.{name}() limits this fit to {most}", stacklevel=3)
+    warn(f"keras.config.{name}() limits this fit to {most}", UserWarning)
     return most
 
 

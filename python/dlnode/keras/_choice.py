@@ -8,14 +8,15 @@ from typing import NamedTuple
 
 import keras
 
-from dlnode._refusals import Disagreement, NeedsFeed, Refusals, require, warn
+from dlnode._refusals import Disagreement, NeedsFeed, Refusals, TranslationError, first_sentence, require, warn
 from dlnode._run._workspace import Workspace
 from dlnode.keras import _optimizer, _schedules
 from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._converted import Converted
 from dlnode.keras._data import _opening
 from dlnode.keras._data._batches import for_layers
-from dlnode.keras._table._job import translate
+from dlnode.keras._objects import describe
+from dlnode.keras._table._job import runs_in_keras, translate
 from dlnode.keras._traced._job import Tracing
 from dlnode.keras._versions import Rules
 
@@ -47,7 +48,14 @@ def choose(
             t = None
             if not obstacle:
                 t, obstacle = _translated(request, sizing, workspace, found)
-            t = t or _traced(request, sizing, workspace)
+            if t:
+                try:
+                    return Choice(t, _opening.store_all(t, workspace()), "")
+                except TranslationError as error:  # later samples may have what the table lacks
+                    if not can_trace():
+                        raise
+                    obstacle = error.parts[0]
+            t = _traced(request, sizing, workspace)
             return Choice(t, _opening.store_all(t, workspace()), obstacle)
         except NeedsFeed as need:  # each of the two sources raises it at most once
             _opening.feed_instead(request.data[need.is_validation], need.reason)
@@ -60,21 +68,28 @@ def _translated(
     general, of_table = Refusals(), Refusals()
     general.parts, general.errors = list(found.parts), list(found.errors)
     _divide_work(request)
-    t = translate(request, Rules(), of_table)
+    t = None
+    with of_table.about(""):
+        t = translate(request, Rules(), of_table)
     if t and not of_table or not can_trace():
         _refuse_feeds(request, sizing, general)
-    if general or of_table and not of_table.parts:
+    if not can_trace():
         general.errors += of_table.errors
-        general.parts += of_table.parts if not can_trace() else []
-        _raise(request, general)
-    if of_table.parts and not can_trace():
-        of_table.parts += why_no_tracing()
+        general.parts += of_table.parts + (why_no_tracing() if of_table.parts else [])
+    _raise(request, general)
     if t and not of_table:
         _check(t, sizing, workspace(), of_table)
-    if of_table.parts and can_trace():
-        return None, of_table.parts[0]
+    if of_table and can_trace():
+        return None, of_table.parts[0] if of_table.parts else _as_obstacle(request, of_table.errors[0])
     _raise(request, of_table)
     return t, ""
+
+
+def _as_obstacle(request: Request, error: Exception) -> str:
+    """Describe an error of the attempt to translate, or raise it if the model fails in Keras too."""
+    if not request.training.source or not runs_in_keras(request.model, request.training.source):
+        raise error
+    return f"{describe(request.model)}, whose translation ended with {type(error).__name__}: {first_sentence(error)}"
 
 
 def _traced(request: Request, sizing: Sizing, workspace: Callable[[], Workspace]) -> Converted:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import inspect
-import traceback
 from collections.abc import Iterable
 from typing import Any
 
@@ -81,14 +80,12 @@ def own_methods(layer: Any, is_trained: bool) -> list[str]:
     if is_trained:
         names |= {name for name in _private.trainer_attributes() if not any(w in name for w in _OUTSIDE_OF_FIT)}
         names.discard("loss")  # with TensorFlow, this is a deprecated method, which `compile` replaces by its argument
+        names -= {"evaluate", "fit"}  # see _overrides
+    return sorted(names & own_attributes(layer))
+
+
+def own_attributes(layer: Any) -> set[str]:
+    """Return the names that a layer's classes outside of Keras define, and the methods that it has replaced."""
     bases = type(layer).__mro__
     own = {name for base in bases[: bases.index(keras.Layer)] if not _private.is_built_in(base) for name in vars(base)}
-    found = names & own.union(replaced_methods(layer))
-    return sorted(found - {"fit"} if _is_called_by_own_fit(layer) else found)
-
-
-def _is_called_by_own_fit(model: Any) -> bool:
-    """Report whether the model's own `fit` is running. It has then replaced its call of `super().fit`."""
-    method = getattr(model, "fit", print)
-    code = getattr(inspect.unwrap(getattr(method, "func", method)), "__code__", None)  # it may be a partial
-    return any(frame.f_code is code for frame, _ in traceback.walk_stack(None))
+    return own.union(replaced_methods(layer))

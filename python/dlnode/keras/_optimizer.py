@@ -28,7 +28,9 @@ def has_rate_variable(optimizer: Any) -> bool:
 
 def current_rate(optimizer: Any) -> float:
     """Return the learning rate as the shortest decimal number with its float32 value."""
-    return float(str(np.float32(keras.ops.convert_to_numpy(optimizer.learning_rate))))
+    # A MultiOptimizer hides its own rate, which has no effect.
+    rate = getattr(optimizer, "learning_rate", _private.given_rate(optimizer))
+    return float(str(np.float32(keras.ops.convert_to_numpy(rate))))
 
 
 def iterations(optimizer: Any) -> int:

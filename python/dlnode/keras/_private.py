@@ -187,6 +187,11 @@ def loss_tracker(model: Any) -> Any:
     return model._loss_tracker
 
 
+def as_validation(callbacks: Any) -> dict[str, Any]:
+    """Return the arguments with which `model.fit` calls `evaluate`, apart from those about the data."""
+    return {"callbacks": callbacks, "return_dict": True, "_use_cached_eval_dataset": True}
+
+
 class AssignedLoss(NamedTuple):
     output: int  # the index in the flattened outputs
     loss: Any
@@ -309,6 +314,12 @@ def is_decayed(optimizer: Any, variable: Any) -> bool:
     return bool(optimizer._use_weight_decay(variable))
 
 
+def applied_optimizers(optimizer: Any) -> list[Any]:
+    """Return the optimizers that update the weights. A LossScaleOptimizer and a MultiOptimizer only wrap others."""
+    optimizer = getattr(optimizer, "inner_optimizer", optimizer)
+    return list(getattr(optimizer, "_inner_optimizers", [optimizer]))
+
+
 def step_counter(optimizer: Any) -> Any:
     """Return the variable that counts the batches, also if the optimizer accumulates their gradients."""
     return getattr(optimizer, "inner_optimizer", optimizer)._iterations
@@ -328,6 +339,43 @@ def hiding_rate(optimizer: Any) -> Iterator[None]:
         yield
     finally:
         vars(optimizer)["_learning_rate"] = rate
+
+
+# tf.distribute
+
+
+def strategy_of(model: Any) -> Any:
+    """Return the strategy in whose scope a model was created, or None."""
+    return getattr(model, "_distribute_strategy", None)
+
+
+@contextlib.contextmanager
+def without_strategy(model: Any, variables: list[Any]) -> Iterator[None]:
+    """Leave the scope of any strategy, and let a model and its distributed variables use only their first replica."""
+    tf = sys.modules["tensorflow"]
+    with contextlib.ExitStack() as stack:
+
+        def replace(owner: Any, name: str, value: Any) -> None:
+            stack.callback(object.__setattr__, owner, name, getattr(owner, name))
+            object.__setattr__(owner, name, value)  # Keras would track the value
+
+        for name in "_distribution_strategy_stack", "_variable_creator_stack":
+            replace(tf.compat.v1.get_default_graph(), name, [])
+        for layer in all_layers(model):
+            if strategy_of(layer):
+                replace(layer, "_distribute_strategy", None)
+                for name in "train_function", "test_function", "predict_function":
+                    replace(layer, name, None)
+        wrapped_optimizer = getattr(model.optimizer, "inner_optimizer", model.optimizer)
+        for optimizer in model.optimizer, wrapped_optimizer, *applied_optimizers(model.optimizer):
+            replace(optimizer, "_distribution_strategy", tf.distribute.get_strategy())
+        for variable in variables:
+            if isinstance(whole := variable._value, tf.distribute.DistributedValues):
+                first = whole.values[0]
+                first.assign(whole.numpy())  # that of a metric is the sum of its replicas
+                stack.callback(whole.assign, first)
+                replace(variable, "_value", first)
+        yield
 
 
 # Callbacks

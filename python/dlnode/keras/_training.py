@@ -19,7 +19,7 @@ from dlnode._messages import say
 from dlnode._refusals import Refusals, TranslationError
 from dlnode._run._process import Placement
 from dlnode._run._workspace import Workspace, has_runs_of_version, has_runs_with_inexact_batches
-from dlnode.keras import _legend, _optimizer
+from dlnode.keras import _legend, _optimizer, _strategy
 from dlnode.keras._announcements import announce, say_short_epochs
 from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._callbacks import _changes
@@ -51,6 +51,7 @@ class Fit:
             for data in self.request.data:
                 data.reading.is_inexact = has_runs_with_inexact_batches(directory)
             _opening.open_all(self.request, may_resume_stored or self.sizing.machines > 1, refusals)
+            stack.enter_context(_strategy.on_one_device(self.request, refusals))
             workspace = functools.cache(lambda: stack.enter_context(Workspace(directory)))
             self.choice = choose(self.request, self.sizing, workspace, refusals)
             stack.enter_context(self._repeatable())

@@ -9,6 +9,7 @@ from pathlib import Path
 from dlnode._run import _checkpoints
 from dlnode._run._child import ProgramError
 from dlnode._run._workspace import Run, link_or_copy
+from dlnode.keras import _private
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._converted import Converted
 from dlnode.keras._variables import Tensor
@@ -32,7 +33,7 @@ class Weights:
 
     def apply_averages(self) -> bool:
         """Give the model the averaged weights of an optimizer with use_ema. Report whether there are any."""
-        has_averages = bool(getattr(self.optimizer, "inner_optimizer", self.optimizer).use_ema)
+        has_averages = any(optimizer.use_ema for optimizer in _private.applied_optimizers(self.optimizer))
         if has_averages := has_averages and self.optimizer is self.model.optimizer:
             self.optimizer.finalize_variable_values(self.model.trainable_weights)
         return has_averages

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from dlnode._json import Json
-from dlnode.keras._data._batches import Batch
+from dlnode.keras._data._batches import FIRST_SAMPLES, Batch
 from dlnode.keras._data._reader import Reader
 
 SEVERAL_SHAPES = "its batches have several shapes"  # a reason for a feed
@@ -62,3 +62,8 @@ class Source:
 
     # Returns what the stored samples depend on, so that the changes of a callback can be found.
     parts: Callable[[], list[Any]] = list
+
+    @property
+    def first_size(self) -> int:
+        """The number of samples in the batch that the model gets first."""
+        return self.batch_size if self.first.size >= FIRST_SAMPLES else min(self.batch_size, self.first.size)

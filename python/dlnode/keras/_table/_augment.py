@@ -58,8 +58,8 @@ def _symmetric(lower: float, upper: float) -> float:
 def of_generator(generator: Any, height: int, width: int) -> Json:
     """Return the `augment` section for an ImageDataGenerator, with pixel values from 0 to 255. It may be empty."""
     require(not generator.channel_shift_range, "channel_shift_range is not supported")
-    names = "rotation_range", "shear_range", "horizontal_flip", "vertical_flip"
-    fields = {name: getattr(generator, name) for name in names}
+    fields = {name: getattr(generator, name) for name in ("rotation_range", "shear_range")}
+    fields |= {name: bool(getattr(generator, name)) for name in ("horizontal_flip", "vertical_flip")}
     # Keras shifts the columns by height_shift_range, and the rows by width_shift_range.
     fields["width_shift_range"] = _shift(generator.height_shift_range, height, width)
     fields["height_shift_range"] = _shift(generator.width_shift_range, width, height)

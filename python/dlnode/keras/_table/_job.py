@@ -40,7 +40,7 @@ def translate(request: Request, rules: Rules, refusals: Refusals) -> Translation
     """
     model, training = request.model, request.training.source
     _obstacles.refuse_settings(request, refusals)
-    has_own_step = bool(set(_objects.own_methods(model, is_trained=True)) - {"fit"})
+    has_own_step = bool(_objects.own_methods(model, is_trained=True))
     with refusals.about("compile"):
         require(model.loss or has_own_step, "the model needs a loss")
 
@@ -57,7 +57,7 @@ def translate(request: Request, rules: Rules, refusals: Refusals) -> Translation
         has_call = overrides(model, keras.Model, "call")
         if training and (has_call or not has_own_step):
             first = without_bools(training.first)
-            is_assigned = not has_own_step and _build(model, first, refusals)
+            is_assigned = not has_own_step and _build(model, training, refusals)
             inputs = _translate_calls(model, first, rules, refusals)
     if not inputs:
         _obstacles.refuse_untraced(model, refusals)
@@ -70,19 +70,29 @@ def translate(request: Request, rules: Rules, refusals: Refusals) -> Translation
     return None
 
 
-def _build(model: Any, batch: Batch, refusals: Refusals) -> bool:
+def _build(model: Any, training: Source, refusals: Refusals) -> bool:
     """Build a model and its losses as `model.fit` does, if that is possible. Raise the error of a faulty model."""
+    batch = without_bools(training.first)
     if batch.y is None or not model.loss:
         return False
     with refusals.about(describe(model)):
-        _private.build(model, batch.map(lambda array: symbolic(array, len(array))))
+        _private.build(model, batch.map(lambda array: symbolic(array, training.first_size)))
         return True
-    try:  # the code of the model may only be unable to run on symbolic tensors
-        with keras.StatelessScope():
-            call_model(model, batch.map(to_backend).x, training=False)
-    except Exception:
+    if not runs_in_keras(model, training):  # otherwise its code is only unable to run on symbolic tensors
         raise refusals.errors.pop() from None
     return False
+
+
+def runs_in_keras(model: Any, training: Source) -> bool:
+    """Report whether Keras can compute the loss of a batch."""
+    samples = np.arange(training.first_size) % training.first.size
+    try:
+        x, y, weight = without_bools(training.first).map(lambda array: to_backend(array[samples]))
+        with keras.StatelessScope(collect_losses=True):
+            model.compute_loss(x, y, call_model(model, x, training=False), weight)
+    except Exception:
+        return False
+    return True
 
 
 def _translate_calls(model: Any, batch: Batch, rules: Rules, refusals: Refusals) -> Inputs:

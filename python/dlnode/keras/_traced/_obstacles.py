@@ -8,7 +8,7 @@ from dlnode.keras._arguments import Request, refuse_steps
 from dlnode.keras._objects import describe, own_methods
 
 # The parts of Keras' trainer that call the steps.
-_AROUND_STEPS = "evaluate", "fit", "make_test_function", "make_train_function"
+_AROUND_STEPS = "make_test_function", "make_train_function"
 
 
 def refuse_for_tracing(request: Request, refusals: Refusals) -> None:

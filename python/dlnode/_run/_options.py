@@ -1,0 +1,65 @@
+"""The arguments that say where a model trains, and how its batch is divided. All front ends take the same."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, fields
+from typing import Any
+
+from dlnode._run._process import Placement
+
+_MACHINES = "nodes", "hosts", "kubernetes", "image"  # these name the machines together
+
+
+@dataclass
+class Options:
+    """Where a model trains. By default, one process trains on all cores.
+
+    Args:
+        nodes: The number of local processes that train.
+        hosts: The machines that train, each as ssh takes it. They need neither Python nor dlnode.
+        kubernetes: The number of pods that train, in the current context of kubectl.
+        image: For those pods, a container image with this release of dlnode.
+        flags: Further flags of `dlnode train`, or with `nodes` of `dlnode launch`. Give files as `pathlib.Path`.
+        dir: A directory that keeps the runs. An unfinished run of the same job and data is resumed.
+        machines: The number of machines for which the batch size and `sync` are planned. This changes the model.
+            A traced step keeps its batch, and is divided into that many microbatches.
+        link: The speed of the network between those machines, such as "10Gbit". The default is 1 Gbit/s.
+        microbatch: The number of samples in a node's unit of work. This changes the rounding of the gradient, and the
+            samples over which batch normalization computes its statistics, unless it has `synchronized=True`.
+    """
+
+    nodes: int | None = None
+    hosts: str | Sequence[str] | None = None
+    kubernetes: int | None = None
+    image: str | None = None
+    flags: Sequence[str | os.PathLike[str]] = ()
+    dir: str | os.PathLike[str] | None = None
+    machines: int = 1
+    link: str | None = None
+    microbatch: int | None = None
+
+    def __post_init__(self) -> None:
+        self.placement = Placement(self.nodes, self.hosts, self.kubernetes, self.image, self.flags)
+        require_positive(machines=self.machines, microbatch=self.microbatch)
+        if self.microbatch and self.machines > 1:
+            raise ValueError("microbatch cannot be combined with machines, which plans it")
+        if self.link and self.machines == 1:
+            raise ValueError("link needs machines with a number above 1")
+
+    def updated(self, **given: Any) -> Options:
+        """Return these options with some others. Any argument that names machines replaces all that do."""
+        own = {field.name: getattr(self, field.name) for field in fields(Options)}
+        if given.keys() & _MACHINES:
+            own |= dict.fromkeys(_MACHINES)
+        return Options(**own | given)
+
+
+NAMES = frozenset(field.name for field in fields(Options))
+
+
+def require_positive(**numbers: int | None) -> None:
+    for name, number in numbers.items():
+        if number is not None and not (hasattr(number, "__index__") and number > 0):
+            raise ValueError(f"{name}={number!r} is not allowed (want a positive integer)")
