@@ -171,3 +171,13 @@ def test_a_flip_may_be_any_true_value() -> None:
     model = stack((4, 4, 3), layers.Flatten(), layers.Dense(1))
     fit(model, generator.flow(floats(8, 4, 4, 3), floats(8, 1), batch_size=4))
     assert flat([model.optimizer.iterations]) == 2
+
+
+@pytest.mark.traced
+def test_the_accuracy_of_a_batch_of_one_sample_is_traced() -> None:
+    def program() -> Any:
+        loss = "sparse_categorical_crossentropy"
+        model = stack((3,), layers.Dense(2, "softmax"), optimizer="nadam", loss=loss, metrics=["accuracy"])
+        return model, {"x": floats(5, 3), "y": np.arange(5) % 2, "batch_size": 4}
+
+    assert_same_training(program)

@@ -7,6 +7,7 @@ recognized by their results on sample values.
 from __future__ import annotations
 
 import itertools
+import math
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -103,6 +104,9 @@ def is_iota(value: Value, axis: int) -> bool:
     op = value.op
     if op and op.code == "broadcast" and axis in op.attributes["axes"]:
         return is_iota(op.args[0], op.attributes["axes"].index(axis))
+    if op and op.code == "reshape" and value.shape[axis] == math.prod(value.shape):  # as for a batch of one sample
+        source = op.args[0]
+        return any(is_iota(source, i) for i, size in enumerate(source.shape) if size == value.shape[axis])
     return bool(op and op.code == "iota" and op.attributes["axis"] == axis)
 
 
