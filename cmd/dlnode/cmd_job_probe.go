@@ -59,16 +59,19 @@ func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, result
 	if err != nil {
 		return exit(codeUsage, err)
 	}
-	state, shape := probe.NewState(), probe.SamplesShape()
+	state := probe.NewState()
 	weights, others := task.ProgramTensors(probe.Program, state)
-	samples := checkpoint.Tensor{Name: "samples", Shape: shape, Data: make([]float32, shape[0]*shape[1])}
-	if err := task.ReadProgramTensors(inputs, append(append(others, weights...), samples)); err != nil {
+	if err := task.ReadProgramTensors(inputs, append(others, weights...)); err != nil {
+		return err
+	}
+	batch, err := readProbedBatch(inputs, probe.Main.Batch)
+	if err != nil {
 		return err
 	}
 
 	threads := team.New(team.Config{Threads: cores.Threads()})
 	defer threads.Close()
-	logs, err := probe.Run(state, samples.Data, threads.Submitter(0), func() bool { return ctx.Err() != nil })
+	logs, err := probe.Run(state, batch, threads.Submitter(0), func() bool { return ctx.Err() != nil })
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -87,6 +90,22 @@ func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, result
 	}
 	cmd.stdout.json(planOfProgram(probe.Main, cmd.machines))
 	return nil
+}
+
+// readProbedBatch reads the tensors batch/0, batch/1 and so on. Each is a vector, and an empty one is left out.
+func readProbedBatch(path string, shapes []program.Shape) ([]program.Tensor, error) {
+	batch := make([]program.Tensor, len(shapes))
+	for i, shape := range shapes {
+		elements := make([]float32, traced.StoredLen(shape))
+		if len(elements) > 0 {
+			stored := checkpoint.Tensor{Name: fmt.Sprint("batch/", i), Shape: []int{len(elements)}, Data: elements}
+			if err := task.ReadProgramTensors(path, []checkpoint.Tensor{stored}); err != nil {
+				return nil, err
+			}
+		}
+		batch[i] = traced.Load(shape, elements)
+	}
+	return batch, nil
 }
 
 // writeTensors writes a safetensors file.

@@ -39,7 +39,7 @@ const (
 )
 
 // A Step is a function of a whole batch: (state..., batch tensors...) → (next state..., logs...). It takes and returns
-// all variables, in the order of File.State. Each batch tensor has BatchSize samples on axis 0.
+// all variables, in the order of File.State. At least one batch tensor has BatchSize samples on axis 0.
 type Step struct {
 	Kind      Kind      `json:"kind"`
 	BatchSize int       `json:"batch_size"`
@@ -159,10 +159,9 @@ func (s *Step) check(c *checker, state []Shape) error {
 	if len(outputs) != n+len(s.Logs) {
 		return fmt.Errorf("%d outputs, want %d variables and %d logs", len(outputs), n, len(s.Logs))
 	}
-	for i, batch := range inputs[n:] {
-		if batch.Rank() == 0 || batch.Dims[0] != s.BatchSize {
-			return fmt.Errorf("input %d is %v, want %d samples on axis 0", n+i, batch, s.BatchSize)
-		}
+	hasSamples := func(batch Shape) bool { return batch.Rank() > 0 && batch.Dims[0] == s.BatchSize }
+	if !slices.ContainsFunc(inputs[n:], hasSamples) {
+		return fmt.Errorf("input %d is %v, want %d samples on axis 0 of some batch tensor", n, inputs[n], s.BatchSize)
 	}
 	return cmp.Or(sameShapes("input", inputs[:n], state), sameShapes("output", outputs[:n], state))
 }

@@ -19,6 +19,7 @@ import (
 	"unsafe"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/data/arrays"
 )
 
@@ -47,7 +48,9 @@ const (
 	Saves                       // a checkpoint follows it, after which the writer may delete it
 	HasRate                     // Label.Rate replaces the learning rate of the job
 
-	hasProgram // Label.Program follows the columns; it is a flag only in a block
+	// These are flags only in a block.
+	hasProgram // it has or names Label.Program
+	isForStep  // its tensors are those of a traced step, and not the columns of the job
 
 	allFlags = Validates | IsLast | Saves | HasRate
 )
@@ -59,7 +62,7 @@ type Label struct {
 	Rate    float64
 	Hash    Hash
 
-	// Program has the step for a batch whose size the job's program has none for. It is usually empty.
+	// Program has the step for a batch whose shapes the job's program has none for. It is usually empty.
 	Program string `json:",omitempty"`
 }
 
@@ -114,6 +117,10 @@ type Batch struct {
 	Number   uint64
 	Previous Hash
 
+	// Tensors is the batch of a traced step, whose memory need not be aligned. It is nil if the batch has columns.
+	Tensors []program.Tensor
+
+	programHash    *Hash // in a block of version 2, the name of Label.Program
 	inputs         []column
 	target, weight column
 	nonfinite      bool // as in Layout
@@ -126,8 +133,14 @@ type column struct {
 	values     []byte
 }
 
-// Read copies sample i. It returns an error if a value is not finite, unless the layout allows that.
+// Read copies sample i. It returns an error if a value is not finite, unless the layout allows that. With Tensors,
+// which a step reads itself, all values are 0.
 func (b *Batch) Read(i int, x, y []float32) error {
+	if b.Tensors != nil {
+		clear(x)
+		clear(y)
+		return nil
+	}
 	rest := x
 	for k := range b.inputs {
 		b.inputs[k].read(i, rest)
@@ -171,9 +184,32 @@ func bytesOf(values []float32) []byte {
 // labelBytes is the length of the flags, the number of samples and the learning rate.
 const labelBytes = 4 + 4 + 8
 
-var errTruncated = errors.New("it is truncated, or its samples have other shapes than those of the job")
+var (
+	errTruncated = errors.New("it is truncated, or its samples have other shapes than those of the job")
+	errCorrupt   = errors.New("it does not match its hash")
+)
 
-// decode reads and verifies the batch at the start of data, and returns the rest of data.
+// decodeLabel reads the flags, the number of samples and the rate. It returns those of some flags that are set, and
+// leaves them out of the label.
+func (l *Label) decodeLabel(data []byte, ofBlock Flags, layout *Layout) (Flags, error) {
+	flags := Flags(binary.LittleEndian.Uint32(data))
+	l.Flags = flags &^ ofBlock
+	l.Samples = int(int32(binary.LittleEndian.Uint32(data[4:])))
+	l.Rate = math.Float64frombits(binary.LittleEndian.Uint64(data[8:]))
+	return flags & ofBlock, l.Check(layout.MostSamples)
+}
+
+// encode reverses decodeLabel.
+func (l Label) encode() []byte {
+	if l.Program != "" {
+		l.Flags |= hasProgram
+	}
+	data := binary.LittleEndian.AppendUint32(nil, uint32(l.Flags))
+	data = binary.LittleEndian.AppendUint32(data, uint32(l.Samples))
+	return binary.LittleEndian.AppendUint64(data, math.Float64bits(l.Rate))
+}
+
+// decode reads and verifies the batch of version 1 at the start of data, and returns the rest of data.
 func (b *Batch) decode(data []byte, layout *Layout) (rest []byte, err error) {
 	shapes := layout.columns()
 	if len(data) < 2*len(Hash{})+labelBytes+len(shapes) {
@@ -181,12 +217,8 @@ func (b *Batch) decode(data []byte, layout *Layout) (rest []byte, err error) {
 	}
 	data = data[copy(b.Previous[:], data):]
 	hashed := data[copy(b.Hash[:], data):]
-	b.Flags = Flags(binary.LittleEndian.Uint32(hashed))
-	isWithProgram := b.Has(hasProgram)
-	b.Flags &^= hasProgram
-	b.Samples = int(int32(binary.LittleEndian.Uint32(hashed[4:])))
-	b.Rate = math.Float64frombits(binary.LittleEndian.Uint64(hashed[8:]))
-	if err := b.Check(layout.MostSamples); err != nil {
+	encoding, err := b.decodeLabel(hashed, hasProgram, layout)
+	if err != nil {
 		return nil, err
 	}
 
@@ -202,7 +234,7 @@ func (b *Batch) decode(data []byte, layout *Layout) (rest []byte, err error) {
 		}
 		columns[k], rest = column{shape, valueBytes, rest[:size]}, rest[size:]
 	}
-	if isWithProgram {
+	if encoding&hasProgram != 0 {
 		if len(rest) < 4 || uint64(binary.LittleEndian.Uint32(rest)) > uint64(len(rest)-4) {
 			return nil, errTruncated
 		}
@@ -210,17 +242,21 @@ func (b *Batch) decode(data []byte, layout *Layout) (rest []byte, err error) {
 		b.Program, rest = string(rest[4:end]), rest[end:]
 	}
 	if hashOf(b.Previous, hashed[:len(hashed)-len(rest)]) != b.Hash {
-		return nil, errors.New("it does not match its hash")
+		return nil, errCorrupt
 	}
+	return rest, b.setColumns(columns, layout)
+}
+
+func (b *Batch) setColumns(columns []column, layout *Layout) error {
 	b.inputs, b.target, b.nonfinite = columns[:len(layout.Inputs)], column{}, layout.Nonfinite
 	if layout.Target > 0 {
 		b.target = columns[len(layout.Inputs)]
 	}
 	if layout.HasWeights {
 		b.weight = columns[len(columns)-1]
-		return rest, b.checkWeights()
+		return b.checkWeights()
 	}
-	return rest, nil
+	return nil
 }
 
 func (b *Batch) checkWeights() error {
@@ -239,16 +275,10 @@ func hashOf(previous Hash, batch []byte) Hash {
 	return Hash(h.Sum(nil))
 }
 
-// Encode returns a batch as a block stores it, and its hash. columns has the values of each input, of the targets, and
-// of the weights if there are any. The Hash of the label is ignored.
+// Encode returns a batch as a block of version 1 stores it, and its hash. columns has the values of each input, of the
+// targets, and of the weights if there are any. The Hash of the label is ignored.
 func Encode(previous Hash, l Label, columns ...[]float32) ([]byte, Hash) {
-	if l.Program != "" {
-		l.Flags |= hasProgram
-	}
-	hashed := binary.LittleEndian.AppendUint32(nil, uint32(l.Flags))
-	hashed = binary.LittleEndian.AppendUint32(hashed, uint32(l.Samples))
-	hashed = binary.LittleEndian.AppendUint64(hashed, math.Float64bits(l.Rate))
-	hashed = append(hashed, bytes.Repeat([]byte{4}, len(columns))...)
+	hashed := append(l.encode(), bytes.Repeat([]byte{4}, len(columns))...)
 	for _, values := range columns {
 		hashed = append(hashed, bytesOf(values)...)
 	}

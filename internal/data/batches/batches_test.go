@@ -78,6 +78,7 @@ func TestInvalidBlocksAreRejected(t *testing.T) {
 
 func FuzzBlock(f *testing.F) {
 	f.Add(blockOf(Label{Samples: 2}, 1))
+	f.Add(tensorBlockOf("", nil, graphs...))
 	f.Add(Header{End: math.MaxInt64}.Encode())
 	fuzz.Run(f, func(t *testing.T, data []byte) {
 		block, err := Decode(data, layout)

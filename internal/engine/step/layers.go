@@ -88,6 +88,9 @@ func (*layerTrainer) bind(_ *Task, _ *State, a *Attempt) error {
 	if a.Fed != nil && a.Fed.Program != "" {
 		return errors.New("it has a program, but the job has none")
 	}
+	if a.fed != nil && a.fed.batch.Tensors != nil {
+		return errors.New("it has the tensors of a step, but the job has no program")
+	}
 	a.checkedStep = max(a.Step, 1) - 1
 	return nil
 }

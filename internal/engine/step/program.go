@@ -116,10 +116,22 @@ func (p *programTrainer) bind(t *Task, s *State, a *Attempt) (err error) {
 		}
 	}
 
+	if err == nil && size > 0 && a.fed != nil {
+		err = checkFed(bound.step, a.fed.batch)
+	}
+
 	// The step for one sample computes everything in its update. So other attempts check the first step, whose batch
 	// is full, and not the previous one.
 	a.checkedStep, a.hasIdlePasses = 0, a.Kind == Update && size == 1 && bound.step != p.Main
 	return err
+}
+
+// checkFed returns an error unless a step can read a batch.
+func checkFed(s *traced.Step, b *batches.Batch) error {
+	if b.Tensors != nil {
+		return s.CheckTensors(b.Tensors)
+	}
+	return s.CheckSamples()
 }
 
 func (*programTrainer) validationBatchSize(t *Task) int { return t.TestBatches().Micro }

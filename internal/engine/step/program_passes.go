@@ -70,7 +70,11 @@ func (p *programPasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g
 	record := a.recordFor(w.checking)
 	w.lockstep.begin(record, step.Exchanges)
 	received := record.received
-	pass.Begin(step, mb.index, w.current.batch.X, w.grads)
+	if mb.fed != nil && mb.fed.batch.Tensors != nil {
+		pass.BeginWithTensors(step, mb.index, mb.fed.batch.Tensors, w.grads)
+	} else {
+		pass.Begin(step, mb.index, w.current.batch.X, w.grads)
+	}
 	for stage := 0; ; stage++ {
 		r := p.runner(w)
 		err := shared.Prepare(r, stage, received)

@@ -130,8 +130,15 @@ func (t *Task) compileProgram() error {
 
 func (t *Task) checkSteps(kind program.Kind, batches shard.EvalPlan) error {
 	for _, size := range []int{min(batches.N, batches.Micro), batches.N % batches.Micro} {
-		if size > 0 && t.Program.Step(kind, size) == nil {
+		if size == 0 {
+			continue
+		}
+		step := t.Program.Step(kind, size)
+		if step == nil {
 			return traced.NoStepError(kind, size)
+		}
+		if err := step.CheckSamples(); err != nil {
+			return err
 		}
 	}
 	return nil

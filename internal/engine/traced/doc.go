@@ -17,8 +17,9 @@
 //	program.go, text.go   the program of a job, and its form in a job file
 //	state.go              where the variables lie in the vectors of a training state
 //	step.go, slots.go     one compiled step; where its tensors lie in memory
+//	batch.go              how microbatches share tensors of any shapes
 //	needs.go              the memory and the messages of the steps
-//	further.go            the steps that a feed brings for other batch sizes
+//	further.go            the steps that a feed brings for batches of other shapes
 //	shared.go, pass.go    the stages of a step, on a node and in a microbatch
 //	update.go             the next state
 //	runner.go             the memory in which a thread runs functions

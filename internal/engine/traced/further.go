@@ -1,6 +1,7 @@
 package traced
 
 import (
+	"container/list"
 	"errors"
 	"fmt"
 	"runtime"
@@ -8,22 +9,30 @@ import (
 	"sync"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
-// A feed may have batch sizes that nobody knew when the job was written. Each such batch brings its own step, so a node
-// needs no earlier batch to compute it.
+// A feed may have batches of shapes that nobody knew when the job was written. Each such batch brings its own step, so a
+// node needs no earlier batch to compute it. A node keeps these steps compiled as far as it has memory to spare.
 
-// keptFurther is how many of these steps a node keeps compiled.
-const keptFurther = 32
+// keptBytesPerOp estimates the memory of a compiled step for each operation of its function.
+const keptBytesPerOp = 4 << 10
+
+// spareShare is the inverse of the share of the spare memory that further steps may take.
+const spareShare = 4
 
 type furtherSteps struct {
 	mu     sync.Mutex
-	recent []furtherStep // the most recently used is the last
+	byText map[string]*list.Element
+	recent list.List // of furtherStep; the most recently used is the last
+	bytes  int64     // of these
+	budget int64     // for those bytes
 }
 
 type furtherStep struct {
-	text string
-	step *Step
+	text  string
+	step  *Step
+	bytes int64
 }
 
 // Further returns the step in a text, which must be a program with the same state and only that step.
@@ -31,21 +40,32 @@ func (p *Program) Further(text string, kind program.Kind, batchSize int) (*Step,
 	f := &p.further
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	found := furtherStep{text: text}
-	if i := slices.IndexFunc(f.recent, func(known furtherStep) bool { return known.text == text }); i >= 0 {
-		found = f.recent[i]
-		f.recent = slices.Delete(f.recent, i, i+1)
-	} else {
-		var err error
-		if found.step, err = p.compileFurther(text); err != nil {
+	if f.byText == nil {
+		f.byText, f.budget = map[string]*list.Element{}, memlimit.Spare()/spareShare
+	}
+	if f.byText[text] == nil {
+		s, err := p.compileFurther(text)
+		if err != nil {
 			return nil, fmt.Errorf("its program: %w", err)
 		}
+		f.add(furtherStep{text, s, int64(len(text)) + int64(s.ops)*keptBytesPerOp + s.constantBytes()})
 	}
-	f.recent = append(f.recent[max(0, len(f.recent)+1-keptFurther):], found)
-	if found.step.Kind != kind || found.step.BatchSize != batchSize {
+	f.recent.MoveToBack(f.byText[text])
+	s := f.recent.Back().Value.(furtherStep).step
+	if s.Kind != kind || s.BatchSize != batchSize {
 		return nil, NoStepError(kind, batchSize)
 	}
-	return found.step, nil
+	return s, nil
+}
+
+// add keeps a step, and drops as many of the least recently used ones as the budget demands.
+func (f *furtherSteps) add(s furtherStep) {
+	for f.bytes += s.bytes; f.bytes > f.budget && f.recent.Len() > 0; {
+		oldest := f.recent.Remove(f.recent.Front()).(furtherStep)
+		delete(f.byText, oldest.text)
+		f.bytes -= oldest.bytes
+	}
+	f.byText[s.text] = f.recent.PushBack(s)
 }
 
 func (p *Program) compileFurther(text string) (*Step, error) {
@@ -69,7 +89,8 @@ func (p *Program) compileFurther(text string) (*Step, error) {
 	}
 	needs := s.needs()
 	if !p.needs.allows(needs) {
-		return nil, s.failure(errors.New("its microbatches exchange far more than those of the job's steps"))
+		return nil, s.failure(errors.New("its microbatches exchange far more than those of the first batches " +
+			"(begin the data with one of its largest batches)"))
 	}
 	grown := func(wanted, announced int64) int64 { // memory that has to grow is replaced, so all of it counts
 		if wanted > announced {

@@ -99,13 +99,19 @@ func (p *Program) allowance() (n Needs) {
 	if p.config.LargestFed == 0 {
 		return n
 	}
-	// A further step may be divided in another way. That for one sample sends the sample itself.
-	const spare = 1 << 16
+	// A further step may have larger tensors, and may be divided in another way. That for one sample sends the sample
+	// itself. If the tensors differ in length, then it even depends on these lengths which of them are divided.
+	const growth = 8
+	spare, microbatches := 1<<16, (p.config.LargestFed-1)/p.config.Microbatch+1
+	spareBytes := spare
+	if !p.Main.hasEvenBatch() {
+		spare, spareBytes = 1<<22, max(spareBytes, 1<<24/microbatches)
+	}
 	n.HasExchanges = true
-	n.Exchange = Exchange{2*n.Exchange.Values + spare, 2*n.Exchange.GatheredBytes + spare}
-	n.TrailerBytes = 2*n.TrailerBytes + 8*p.config.SampleLen + spare
-	n.CarriedLen = 2*n.CarriedLen + p.GradientLen() + spare
-	if p.Main.gradient == nil { // so all gradients are in trailers
+	n.Exchange = Exchange{growth*n.Exchange.Values + spare, growth*n.Exchange.GatheredBytes + spareBytes}
+	n.TrailerBytes = 2*n.TrailerBytes + growth*4*p.config.SampleLen + spareBytes
+	n.CarriedLen = growth*n.CarriedLen + p.GradientLen() + spare
+	if p.Main.gradient == nil || !p.Main.hasEvenBatch() { // so all gradients may be in trailers
 		n.TrailerBytes += 4 * lenOf(p.Weights)
 	}
 	return n

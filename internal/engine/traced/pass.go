@@ -21,9 +21,28 @@ type Pass struct {
 	gathered []byte
 }
 
-// Begin loads a microbatch of a step. samples has the values of each sample in turn. The stages of a train step write
-// to gradient, which has the length of the program's windows.
+// Begin loads a microbatch of a step. samples has the values of each of its samples in turn. The stages of a train step
+// write to gradient, which has the length of the program's windows.
 func (p *Pass) Begin(s *Step, index int, samples, gradient []float32) {
+	microbatch, first := p.begin(s, index, gradient), 0
+	for _, tensor := range p.slots[:s.plan.BatchTensors] {
+		loadColumn(tensor, microbatch.Size, samples[first:], s.program.config.SampleLen)
+		first += tensor.Len() / microbatch.Size
+	}
+}
+
+// BeginWithTensors is like Begin, given the whole batch with the shapes of Step.Batch.
+func (p *Pass) BeginWithTensors(s *Step, index int, batch []program.Tensor, gradient []float32) {
+	microbatch := p.begin(s, index, gradient)
+	for i, whole := range batch {
+		part := p.slots[i].Data
+		first := min(len(part)/microbatch.Size*microbatch.Offset, len(whole.Data))
+		clear(part[copy(part, whole.Data[first:]):])
+	}
+}
+
+// begin prepares all slots of a microbatch, apart from the values of its samples.
+func (p *Pass) begin(s *Step, index int, gradient []float32) divide.Microbatch {
 	microbatch := s.plan.Microbatches[index]
 	local := &s.local[microbatch.Variant]
 	p.step, p.variant, p.gradient = s, microbatch.Variant, gradient
@@ -35,13 +54,8 @@ func (p *Pass) Begin(s *Step, index int, samples, gradient []float32) {
 			p.slots[sum.Part] = program.Tensor{Shape: local.shapes[sum.Part], Data: p.window(i)}
 		}
 	}
-	first := 0
-	for _, tensor := range p.slots[:s.plan.BatchTensors] {
-		width := tensor.Len() / microbatch.Size
-		loadColumn(tensor, microbatch.Size, samples[first:], s.program.config.SampleLen)
-		first += width
-	}
 	putInt32(p.slots[s.plan.BatchTensors], microbatch.Offset)
+	return microbatch
 }
 
 // window returns the memory of a window of the gradient.

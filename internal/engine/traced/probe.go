@@ -24,9 +24,6 @@ func NewProbe(file *program.File) (*Probe, error) {
 	described := file.Steps[0]
 	c := Config{Batch: described.BatchSize, Microbatch: (described.BatchSize + 1) / 2, isProbe: true}
 	c.Numerics = numerics.Newest
-	for _, input := range described.Function.Inputs[len(file.State):] {
-		c.SampleLen += input.Len() / c.Batch
-	}
 	p, err := New(file, c)
 	if err != nil {
 		return nil, err
@@ -37,7 +34,10 @@ func NewProbe(file *program.File) (*Probe, error) {
 
 // Bytes returns the memory of the state, the samples and a call of Run.
 func (p *Probe) Bytes() int64 {
-	n, samples := p.Needs(), int64(p.config.Batch)*int64(p.config.SampleLen)
+	n, samples := p.Needs(), int64(0)
+	for _, shape := range p.Main.Batch {
+		samples += 2 * int64(StoredLen(shape)) // as it is read, and as a tensor
+	}
 	vectors := int64(lenOf(p.Weights)) + int64(p.OthersLen()) + 3*int64(p.GradientLen()) + samples
 	return 4*vectors + n.Node + n.Exchanged + n.Thread + int64(p.Main.Microbatches())*n.Pass
 }
@@ -47,15 +47,13 @@ func (p *Program) NewState() State {
 	return State{make([]float32, lenOf(p.Weights)), make([]float32, p.OthersLen())}
 }
 
-// SamplesShape returns the shape of the matrix that has the samples of the batch.
-func (p *Probe) SamplesShape() []int { return []int{p.config.Batch, p.config.SampleLen} }
-
-// Run replaces a state by the next one, and returns the logs. team and stop are as in a Runner.
-func (p *Probe) Run(state State, samples []float32, team kernel.Team, stop func() bool) ([]program.Tensor, error) {
+// Run replaces a state by the next one, and returns the logs. batch has the shapes of Main.Batch. team and stop are as
+// in a Runner.
+func (p *Probe) Run(state State, batch []program.Tensor, team kernel.Team, stop func() bool) ([]program.Tensor, error) {
 	s, start := p.Main, Start{State: state, KeepsRate: true}
 	runner, shared, passes := &Runner{Team: team, Stop: stop}, s.NewShared(start), make([]Pass, s.Microbatches())
-	for i, microbatch := range s.plan.Microbatches {
-		passes[i].Begin(s, i, samples[microbatch.Offset*p.config.SampleLen:], make([]float32, p.GradientLen()))
+	for i := range passes {
+		passes[i].BeginWithTensors(s, i, batch, make([]float32, p.GradientLen()))
 	}
 	received := func(exchange int) (totals []float64, gathered [][]byte) {
 		totals = make([]float64, s.Exchanges[exchange].Values)

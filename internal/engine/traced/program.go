@@ -85,6 +85,11 @@ func New(file *program.File, c Config) (*Program, error) {
 	if p.Main = p.Step(program.Train, c.Batch); p.Main == nil {
 		return nil, NoStepError(program.Train, c.Batch)
 	}
+	if !c.isProbe { // spot checks compute it on the dataset, also with a feed
+		if err := p.Main.CheckSamples(); err != nil {
+			return nil, err
+		}
+	}
 	p.Windows = p.Main.ownWindows()
 	if err := p.nameScalars(); err != nil {
 		return nil, err

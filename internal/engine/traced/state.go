@@ -57,11 +57,8 @@ func (v *variable) of(s State) []float32 {
 func (p *Program) placeVariables(all []program.Variable) error {
 	isTaken := map[string]bool{}
 	for _, described := range all {
-		v := variable{Variable: described, len: described.Shape.Len()}
+		v := variable{Variable: described, len: StoredLen(described.Shape)}
 		shape := v.Shape.Dims
-		if v.Shape.Type != program.Float32 {
-			v.len = v.Shape.Bytes()
-		}
 		if v.Shape.Type != program.Float32 || len(shape) == 0 {
 			shape = []int{v.len}
 		}
@@ -149,3 +146,16 @@ func (s *Step) takesRate(i int, start Start) bool {
 
 // putInt32 writes a scalar.
 func putInt32(t program.Tensor, x int) { binary.LittleEndian.PutUint32(t.Data, uint32(x)) }
+
+// StoredLen returns the number of float32 elements that hold a tensor in the way of a State.
+func StoredLen(s program.Shape) int {
+	if s.Type == program.Float32 {
+		return s.Len()
+	}
+	return s.Bytes()
+}
+
+// Load returns the tensor that such elements hold.
+func Load(s program.Shape, elements []float32) program.Tensor {
+	return (&variable{Variable: program.Variable{Shape: s}}).load(elements)
+}

@@ -10,10 +10,12 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program/fast"
 )
 
-// A Step is the train or test step for one batch size, divided and compiled. It is immutable.
+// A Step is the train or test step for one form of batches, divided and compiled. It is immutable.
 type Step struct {
 	Kind      program.Kind
 	BatchSize int
+	// Batch has the shapes of the batch tensors.
+	Batch []program.Shape
 	// Exchanges has the size of the exchange after each stage but the last.
 	Exchanges []Exchange
 	// TrailerBytes is the size of each microbatch's trailer.
@@ -21,6 +23,7 @@ type Step struct {
 
 	program *Program
 	plan    *divide.Plan
+	ops     int      // of its function, with those of all bodies
 	scalars []string // the names of the elements of its logs
 	keeps   []bool   // by variable, whether the step returns it unchanged
 
@@ -66,13 +69,8 @@ func (s *Step) divide(described *program.Step) (err error) {
 	if largest := c.largest(); s.BatchSize > largest {
 		return fmt.Errorf("the largest batch of the job has %d", largest)
 	}
-	var sampleLen int64
-	for _, input := range f.Inputs[states:] {
-		sampleLen += int64(input.Len() / s.BatchSize)
-	}
-	if sampleLen > int64(c.SampleLen) { // it may ignore the last values, such as weights that only training has
-		return fmt.Errorf("it takes samples of %d values, but those of the data have %d", sampleLen, c.SampleLen)
-	}
+	s.Batch, s.ops = f.Inputs[states:], countOps(f)
+	f = takingRows(f, states, s.BatchSize)
 	if s.scalars, err = scalarsOf(described.Logs, f.OutputShapes()[states:]); err != nil && !c.isProbe {
 		return err
 	}

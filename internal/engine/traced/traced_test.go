@@ -57,20 +57,11 @@ func addSum(f *program.Function, matrix program.Shape) {
 
 // run passes the inputs of a step through a probe, and returns the step's outputs.
 func run(p *Probe, inputs []program.Tensor, stop func() bool) ([]program.Tensor, error) {
-	state, shape := p.NewState(), p.SamplesShape()
+	state := p.NewState()
 	for i := range p.variables {
 		p.variables[i].store(p.variables[i].of(state), inputs[i].Data)
 	}
-	var samples []float32
-	for sample := range shape[0] {
-		for _, tensor := range inputs[len(p.variables):] {
-			width := tensor.Len() / shape[0]
-			for _, value := range tensor.Float64s()[sample*width:][:width] {
-				samples = append(samples, float32(value))
-			}
-		}
-	}
-	logs, err := p.Run(state, samples, nil, stop)
+	logs, err := p.Run(state, inputs[len(p.variables):], nil, stop)
 	var outputs []program.Tensor
 	for i := range p.variables {
 		outputs = append(outputs, p.variables[i].load(p.variables[i].of(state)))

@@ -36,8 +36,12 @@ type Source func(ctx context.Context, name string, offset int64, length int) ([]
 // Answer answers the request of a mirror. The error wraps fs.ErrNotExist if the store lacks the batch.
 func (s *Store) Answer(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
 	kind, digits, _ := strings.Cut(name, "/")
+	isPart := 0 <= length && length <= partBytes
+	if ask := kind + "/"; isPart && (ask == askProgram || ask == askProgramBytes) {
+		return s.answerProgram(ask, digits, offset, length)
+	}
 	number, err := strconv.ParseUint(digits, 10, 64)
-	if err != nil || length < 0 || length > partBytes {
+	if err != nil || !isPart {
 		return nil, fmt.Errorf("invalid request for %d bytes of %q of the feed", length, name)
 	}
 	var found entry
@@ -126,11 +130,14 @@ func (m *Mirror) copyBlock(ctx context.Context, from Source, e entry) (err error
 		return err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	f, err := files.OpenStoredFile(temp, os.O_WRONLY|os.O_CREATE, 0o600)
+	f, err := files.OpenStoredFile(temp, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(download(ctx, f, from, e), f.Close()); err != nil {
+	if err = download(ctx, f, from, e); err == nil {
+		err = m.copyPrograms(ctx, from, f, e)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	defer m.Store.added.Send()

@@ -171,6 +171,9 @@ func (s *Store) read(e entry, layout *batches.Layout) (*batches.Block, error) {
 	if err == nil && block.Header != e.Header {
 		err = errors.New("it has changed while it was read")
 	}
+	if err == nil {
+		err = block.SetPrograms(s.readProgram)
+	}
 	if err != nil {
 		return nil, &corruptError{s.path(e.First), err}
 	}

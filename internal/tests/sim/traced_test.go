@@ -10,6 +10,35 @@ import (
 
 func tracedWorkload(t *testing.T, tr testjobs.Traced) *Workload {
 	t.Helper()
+	w := openTraced(t, tr)
+	var feed [][]byte
+	if tr.Fed {
+		var err error
+		if feed, err = tr.Batches(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	completeWorkload(t, w, feed)
+	return w
+}
+
+// tensorWorkload has a feed whose batches are typed tensors of several lengths.
+func tensorWorkload(t *testing.T, tr testjobs.Traced) *Workload {
+	t.Helper()
+	w := openTraced(t, tr)
+	feed, err := tr.TensorFeed()
+	if err == nil {
+		w.feed, err = feed.Decode(w.Task.FeedLayout())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	completeWorkload(t, w, nil)
+	return w
+}
+
+func openTraced(t *testing.T, tr testjobs.Traced) *Workload {
+	t.Helper()
 	j, data, start, err := tr.Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -18,14 +47,9 @@ func tracedWorkload(t *testing.T, tr testjobs.Traced) *Workload {
 	if err == nil {
 		w.Task, err = w.Task.LoadWeights(start)
 	}
-	var feed [][]byte
-	if err == nil && tr.Fed {
-		feed, err = tr.Batches()
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	completeWorkload(t, w, feed)
 	return w
 }
 
@@ -37,6 +61,7 @@ func tracedWorkloads(t *testing.T) []*Workload {
 		tracedWorkload(t, testjobs.Traced{Epochs: 12, More: stops}),
 		tracedWorkload(t, testjobs.Traced{Coupled: true, Epochs: 8}),
 		tracedWorkload(t, testjobs.Traced{Coupled: true, Fed: true, Epochs: 8}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Epochs: 8}),
 	}
 }
 

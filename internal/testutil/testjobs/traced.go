@@ -135,20 +135,15 @@ func (tr Traced) Open(dir string) (j *job.Job, data dataset.Dataset, start strin
 
 // Batches returns the encoded batches of a whole run with a feed. They are like those of [Fed.Batches].
 func (tr Traced) Batches() ([][]byte, error) {
-	plain := Fed{Training: true, Validation: true, Epochs: tr.Epochs, Seed: 5}.Batches()
-	layout := &batches.Layout{Inputs: []batches.Input{{Width: fedFeatures, Divisor: 1}}, Target: 1, MostSamples: 20}
-	block, err := batches.Decode(Block(plain, 0, len(plain), 0), layout)
+	planned, err := tr.labels()
 	if err != nil {
 		return nil, err
 	}
 	r, file := rand.New(rand.NewPCG(5, 5)), tr.File()
 	var hash batches.Hash
-	all := make([][]byte, len(plain))
-	for i := range all {
-		label, kind := block.Batch(uint64(i)).Label, program.Train
-		if label.Has(batches.Validates) {
-			kind = program.Test
-		}
+	all := make([][]byte, len(planned))
+	for i, label := range planned {
+		kind := kindOf(label)
 		if label.Samples > 0 && file.Step(kind, label.Samples) == nil {
 			further := program.File{Version: file.Version, State: file.State}
 			further.Steps = []program.Step{tr.Step(kind, label.Samples)}
@@ -160,4 +155,25 @@ func (tr Traced) Batches() ([][]byte, error) {
 		all[i], hash = batches.Encode(hash, label, x, labels)
 	}
 	return all, nil
+}
+
+// labels returns those of the batches of a whole run with a feed.
+func (tr Traced) labels() (all []batches.Label, err error) {
+	plain := Fed{Training: true, Validation: true, Epochs: tr.Epochs, Seed: 5}.Batches()
+	layout := &batches.Layout{Inputs: []batches.Input{{Width: fedFeatures, Divisor: 1}}, Target: 1, MostSamples: 20}
+	block, err := batches.Decode(Block(plain, 0, len(plain), 0), layout)
+	if err != nil {
+		return nil, err
+	}
+	for number := range block.End {
+		all = append(all, block.Batch(number).Label)
+	}
+	return all, nil
+}
+
+func kindOf(l batches.Label) program.Kind {
+	if l.Has(batches.Validates) {
+		return program.Test
+	}
+	return program.Train
 }

@@ -34,14 +34,23 @@ func (tr Traced) Variables() []program.Variable {
 }
 
 // Step returns a step of the program: a linear classifier with a squared error, noise and momentum. Its logs are the
-// mean loss so far, and the largest error of each class in the batch.
-func (tr Traced) Step(kind program.Kind, samples int) program.Step {
+// mean loss so far, and the largest error of each class in the batch. The sum of each further vector of the batch is
+// added to all features.
+func (tr Traced) Step(kind program.Kind, samples int, further ...program.Shape) program.Step {
 	b := &stepBuilder{}
 	state := make([]program.Value, tracedVariables)
 	for i, v := range tr.Variables() {
 		state[i] = b.Input(v.Shape)
 	}
 	x, labels := b.Input(program.Float32.Of(samples, tr.features())), b.Input(program.Int32.Of(samples))
+	var shifts []program.Value
+	for _, shape := range further {
+		shifts = append(shifts, b.Input(shape))
+	}
+	for _, shift := range shifts {
+		sum := b.Convert(b.Reduce(program.Add, shift, 0), program.Float32)
+		x = b.Apply(program.Add, x, b.Broadcast(sum, b.Shape(x).Dims))
+	}
 
 	x = b.noisy(x, state[seedVariable])
 	state[seedVariable] = b.plus(state[seedVariable], 1)

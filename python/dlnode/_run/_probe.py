@@ -30,7 +30,7 @@ def run_step(
     directory.mkdir(parents=True)
     entries = [entry for entry in entries if state[entry.name].size]
     inputs = {stored_name(entry): encoded(entry, state[entry.name]) for entry in entries}
-    inputs["samples"] = np.concatenate([tensor.reshape(len(tensor), -1) for tensor in batch], 1, dtype="float32")
+    inputs |= {f"batch/{i}": _stored(tensor) for i, tensor in enumerate(batch) if tensor.size}
     save_arrays(directory / "inputs.safetensors", inputs)
     (directory / "program").write_bytes(as_text(file))
     try:
@@ -44,3 +44,9 @@ def run_step(
     weights = {e.name: decoded(e, results[stored_name(e)]) for e in entries if e.role in WEIGHT_ROLES}
     logs = {name.removeprefix("log/"): array for name, array in results.items() if name.startswith("log/")}
     return Stepped(weights, logs, plan)
+
+
+def _stored(tensor: Any) -> Any:
+    """Return a batch tensor as a vector. Like a variable, one of another type than float32 has an element per byte."""
+    vector = np.ravel(tensor)
+    return vector if vector.dtype == np.float32 else vector.view("uint8").astype("float32")

@@ -1,0 +1,81 @@
+package testjobs
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/internal/engine/traced"
+)
+
+// A TensorFeed is the feed of a [Traced] job in version 2 of the format.
+type TensorFeed struct {
+	Programs map[batches.Hash]string
+
+	batches [][]byte
+	names   []batches.Hash // of the program of each batch; zero if it has none
+}
+
+// TensorFeed is like [Traced.Batches]. A batch that brings its step has a third tensor, of another length and type.
+func (tr Traced) TensorFeed() (*TensorFeed, error) {
+	labels, err := tr.labels()
+	if err != nil {
+		return nil, err
+	}
+	feed := &TensorFeed{Programs: map[batches.Hash]string{}}
+	r, file := rand.New(rand.NewPCG(5, 5)), tr.File()
+	var hash batches.Hash
+	for _, label := range labels {
+		n, kind := label.Samples, kindOf(label)
+		x, classes := tr.drawSamples(r, n)
+		tensors := []program.Tensor{program.TensorOf(program.Float32.Of(n, tr.features()), x...)}
+		tensors = append(tensors, program.NewTensor(program.Int32.Of(n)))
+		for i, class := range classes {
+			program.Elements[int32](tensors[1])[i] = int32(class)
+		}
+		var name batches.Hash
+		if n > 0 && file.Step(kind, n) == nil {
+			shifts := program.NewTensor(program.Float64.Of(2*n + 1))
+			for i := range shifts.Len() {
+				program.Elements[float64](shifts)[i] = r.NormFloat64() / 100
+			}
+			further := program.File{Version: file.Version, State: file.State}
+			further.Steps = []program.Step{tr.Step(kind, n, shifts.Shape)}
+			if label.Program, err = traced.Encode(&further); err != nil {
+				return nil, err
+			}
+			tensors, name = append(tensors, shifts), batches.HashOfProgram(label.Program)
+			feed.Programs[name] = label.Program
+		}
+		var encoded []byte
+		encoded, hash = batches.EncodeTensors(hash, label, 3, tensors...)
+		feed.batches, feed.names = append(feed.batches, encoded), append(feed.names, name)
+	}
+	return feed, nil
+}
+
+// Len returns the number of batches.
+func (f *TensorFeed) Len() int { return len(f.batches) }
+
+// Block returns the file with the batches from first to end-1.
+func (f *TensorFeed) Block(first, end int) []byte {
+	header := batches.Header{First: uint64(first), End: uint64(end), HasTensors: true}
+	names := map[batches.Hash]bool{}
+	for _, name := range f.names[first:end] {
+		names[name] = true
+	}
+	delete(names, batches.Hash{})
+	block := append(header.Encode(), slices.Concat(f.batches[first:end]...)...)
+	return batches.AppendPrograms(block, slices.Collect(maps.Keys(names))...)
+}
+
+// Decode returns all batches, with their programs.
+func (f *TensorFeed) Decode(layout *batches.Layout) (*batches.Block, error) {
+	block, err := batches.Decode(f.Block(0, f.Len()), layout)
+	if err != nil {
+		return nil, err
+	}
+	return block, block.SetPrograms(func(name batches.Hash) (string, error) { return f.Programs[name], nil })
+}
