@@ -75,6 +75,7 @@ func (c *checker) program(j *Job) {
 		{"loss", j.Loss != ""},
 		{"label_smoothing", j.LabelSmoothing != 0},
 		{"clip_probabilities", j.ClipProbabilities},
+		{"keras_backend", j.KerasBackend != ""},
 		{"class_weight", len(j.ClassWeight)+len(j.ClassWeightByName) > 0 || j.BalanceClasses},
 		{"metrics", len(j.Metrics) > 0},
 		{"positive_class", j.PositiveClass != ""},

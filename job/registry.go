@@ -76,7 +76,7 @@ func familyOf[S Section](noun string, kinds func() []string, make func(kind stri
 // It fails if a layer does not implement nn.LayerSpec.
 func (m *Maths) Network() (nn.Spec, error) {
 	spec := nn.Spec{Loss: m.Loss, Metrics: m.Metrics, LabelSmoothing: m.LabelSmoothing, ClassWeights: m.ClassWeight, TrainableFrom: m.TrainableFrom, Lora: m.lora(), Precision: m.Precision, Numerics: m.Numerics, Layers: make([]nn.LayerSpec, len(m.Model))}
-	spec.ClipProbabilities, spec.Keras = m.ClipProbabilities, m.FollowsKeras()
+	spec.ClipProbabilities, spec.Keras, spec.KerasBackend = m.ClipProbabilities, m.FollowsKeras(), m.KerasBackend
 	for i, s := range m.Model {
 		layer, ok := s.(nn.LayerSpec)
 		if !ok {

@@ -101,6 +101,10 @@ func (c *checker) job(j *Job) {
 	c.check("", field.Check(j.ClipNorm >= 0 && !math.IsInf(j.ClipNorm, 0), "clip_norm", j.ClipNorm, "a number above 0, or 0 for no limit"))
 	c.check("", field.OneOf("precision", cmp.Or(j.Precision, "float32"), "float32", nn.Int8))
 	c.check("", field.OneOf("definitions", cmp.Or(j.Definitions, OwnDefinitions), OwnDefinitions, KerasDefinitions))
+	if j.KerasBackend != "" {
+		c.check("", field.OneOf("keras_backend", j.KerasBackend, nn.KerasBackends()...))
+		c.check("", field.Check(j.FollowsKeras(), "keras_backend", j.KerasBackend, "definitions: keras with this field"))
+	}
 	c.batch(j.Batch)
 	c.shuffle(j)
 	c.sync(j)

@@ -32,6 +32,7 @@ type builder struct {
 	heldBy   *Model // Spec.HeldBy
 	int8     bool   // Spec.Precision is int8
 	keras    bool   // Spec.Keras
+	backend  string // Spec.KerasBackend
 	ragged   bool   // Spec.Padded
 	unfused  bool   // every primitive layer is added on its own, for Spec.Graph
 
@@ -118,7 +119,7 @@ func newBuilder(spec Spec) *builder {
 		numerics: spec.Numerics, lora: spec.Lora, holds: spec.HoldFrozen, heldBy: spec.HeldBy, ragged: spec.Padded, int8: spec.Precision == Int8,
 		m: &Model{recompute: spec.Recompute, sparse: spec.SparseSteps, texts: 1}, scope: newScope(nil), deterministic: true,
 	}
-	b.keras, b.nodeMasks = spec.Keras, map[int]int{}
+	b.keras, b.backend, b.nodeMasks = spec.Keras, spec.KerasBackend, map[int]int{}
 	for _, o := range spec.Outputs {
 		b.wanted[o.Layer]++
 	}

@@ -53,6 +53,7 @@ type head struct {
 
 	clips        bool // Spec.ClipProbabilities
 	followsKeras bool // Spec.Keras
+	followsJAX   bool // Spec.Keras, and Spec.KerasBackend names no other backend
 
 	scoring
 }
@@ -93,6 +94,7 @@ func (b *builder) addHead(h *head, stage int) error {
 	s := b.m.stages[stage]
 	h.stage, h.end, h.shape, h.output, h.at = stage, s.end, s.shape, s.width, b.m.output
 	h.followsKeras = b.keras
+	h.followsJAX = b.keras && (b.backend == "" || b.backend == jaxBackend)
 	h.lossKind = h.kindOfLoss()
 	if err := b.divideIntoSteps(h, s); err != nil {
 		return err

@@ -97,7 +97,7 @@ func (w *Workspace) maskOf(h *head, i int) []float32 {
 // metricMask is maskOf for a metric. In Keras, only means over steps apply a mask. With JAX, they don't in training,
 // where the outputs lose their mask on the way out of the differentiated function.
 func (w *Workspace) metricMask(m *Metric, i int) []float32 {
-	if m.head.followsKeras && (w.train || m.number == nil) {
+	if m.head.followsKeras && m.number == nil || m.head.followsJAX && w.train {
 		return nil
 	}
 	return w.maskOf(m.head, i)

@@ -5,6 +5,11 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 )
 
+const jaxBackend = "jax"
+
+// KerasBackends returns the values of [Spec.KerasBackend].
+func KerasBackends() []string { return []string{jaxBackend, "tensorflow", "torch"} }
+
 // kindOfLoss returns the variant of its loss that a head computes.
 func (h *head) kindOfLoss() lossKind {
 	kind := losses[h.loss]
@@ -15,7 +20,7 @@ func (h *head) kindOfLoss() lossKind {
 	case h.clips:
 		kind.activation = ""
 		kind.make = func(_ op, smoothing float64) loss { return clippedCategorical{smoothing, h.loss == sparseCE} }
-	case h.followsKeras && h.loss == meanAbsolute:
+	case h.followsJAX && h.loss == meanAbsolute:
 		kind.make = func(op, float64) loss { return jaxAbsoluteError{} }
 	}
 	return kind

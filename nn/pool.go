@@ -94,6 +94,9 @@ func (b *builder) globalMax(axes int) error {
 	if err != nil {
 		return err
 	}
+	if b.backend != "" {
+		return b.push(b.pooling(g, sharedMax{shape: g}, g.C))
+	}
 	return b.maxPool(g, g.C)
 }
 

@@ -40,6 +40,9 @@ type Spec struct {
 	// Keras selects the losses, class weights, metrics and masks of Keras 3.15 with JAX, where they differ. See also
 	// [Batch.MeanSteps], and the dropout of [LSTM].
 	Keras bool
+	// KerasBackend, with Keras, is empty or one of [KerasBackends]. It selects that backend's gradients where a global
+	// maximum or an absolute error has no derivative, and its metrics of masked outputs in training.
+	KerasBackend string
 	// ClassWeights weights the loss of each sample by its class, in training only. nil means equal weights. As in Keras, the mean loss
 	// is divided by the number of samples, not by the sum of their weights, and metrics are unweighted.
 	ClassWeights []float64

@@ -33,6 +33,9 @@ anything else, it [traces the step](../guides/coming-from-keras.md#traced-steps)
 
 Activations: {names(sorted({*_operations.ACTIVATIONS.values(), "mish", "selu"}))}.
 
+With JAX, `leaky_relu` within a recurrent layer is traced. So is a `Maximum` or `Minimum` of masked sequences, except
+with TensorFlow.
+
 Operators and `keras.ops`, by the names of their classes: {names(sorted(k.__name__ for k in _operations.OPERATIONS))}.
 
 ## Layers at the start of a model

@@ -7,7 +7,7 @@ import keras
 import numpy as np
 import pytest
 import tensorflow as tf
-from common import assert_same_training, fit, flat, floats, regression, stack
+from common import assert_same_training, fit, flat, floats, regression, stack, tokens
 from dlnode.keras import DifferenceWarning
 from keras import layers
 
@@ -41,11 +41,20 @@ def test_the_losses_of_several_outputs_with_a_short_batch():
 
 
 def test_an_absolute_error_of_zero():
-    model = stack((3,), layers.Dense(3), loss="mae")
-    x = floats(8, 3) * (np.arange(8) > 0)[:, None]
-    with pytest.warns(DifferenceWarning, match="exactly 0"):
-        fit(model, x, x)
-    assert_silent(model, x, x + 1)
+    def program():
+        x = floats(8, 3) * (np.arange(8) > 3)[:, None]
+        return stack((3,), layers.Dense(3), optimizer="sgd", loss="mae"), {"x": x, "y": x}
+
+    assert_same_training(program)
+
+
+def test_training_metrics_omit_the_padding() -> None:
+    def program() -> Any:
+        ids, parts = tokens(20, 6), [layers.Embedding(9, 4, mask_zero=True), layers.Dense(3, "softmax")]
+        model = stack((6,), *parts, optimizer="sgd", loss="sparse_categorical_crossentropy", metrics=["accuracy"])
+        return model, {"x": ids, "y": ids % 3, "batch_size": 8, "validation_split": 0.2}
+
+    assert_same_training(program)
 
 
 def test_an_input_of_floats_rounds_large_integers():

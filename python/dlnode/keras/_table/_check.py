@@ -8,7 +8,7 @@ import math
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 import keras
 import numpy as np
@@ -50,13 +50,8 @@ def ask(t: Translation, directory: Path, job: Json, command: str, *flags: str) -
         raise TranslationError(*text.splitlines()) from None
 
 
-class Checked(NamedTuple):
-    scalars: list[str]  # the names of the values in the job's history
-    has_exact_outputs: bool  # whether an output with an absolute error equals its target somewhere
-
-
-def check(t: Translation, directory: Path) -> Checked:
-    """Raise TranslationError unless both agree."""
+def check(t: Translation, directory: Path) -> list[str]:
+    """Raise TranslationError unless both agree. Return the names of the values in the job's history."""
     size = min(FIRST_SAMPLES, max(_FEWEST_SAMPLES, t.training.batch_size))  # memory may be why a batch is small
     batch = for_layers(t.training.first.map(lambda array: array[:size]))
     arrays = t.arrays(batch, is_training=True)
@@ -68,11 +63,7 @@ def check(t: Translation, directory: Path) -> Checked:
         scalars, outputs = _compare(t, directory, reference, with_loss=True)
         if batch.size > 1 and not all(map(_varies, outputs)):
             _compare_amplified(t, directory, reference)
-    is_exact = (
-        output.fields["loss"] == "mean_absolute_error" and (values.ravel() == arrays[output.target].ravel()).any()
-        for output, values in zip(t.objectives.outputs, outputs)
-    )
-    return Checked(scalars, any(is_exact))
+    return scalars
 
 
 def _compare_amplified(t: Translation, directory: Path, reference: _Reference) -> None:

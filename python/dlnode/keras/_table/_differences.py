@@ -1,4 +1,7 @@
-"""Warns where a program is known to train otherwise than with the user's Keras. The guide has a table of these."""
+"""Where a job is known to differ from the user's Keras. The guide has a table of these places.
+
+If Keras is right, the step is traced. If that is an error of Keras or its backend, the user gets a warning.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +10,11 @@ from typing import TYPE_CHECKING, Any
 
 import keras
 
-from dlnode._refusals import warn
+from dlnode._refusals import Refusals, require, warn
 from dlnode.keras import _private
 from dlnode.keras._data._calls import is_masked
 from dlnode.keras._data._differences import warn_of_unknown_length
+from dlnode.keras._objects import describe
 from dlnode.keras._table._network import RECURRENT
 from dlnode.keras._versions import NEWEST_KERAS, REFERENCE, keras_release
 
@@ -21,27 +25,30 @@ if TYPE_CHECKING:
 _trained: weakref.WeakKeyDictionary[Any, set[int]] = weakref.WeakKeyDictionary()
 
 
-def warn_of_differences(t: Translation, has_exact_outputs: bool) -> None:
-    """`has_exact_outputs` says that an output with an absolute error equals its target in the first batch."""
+def refuse_other_gradients(t: Translation, refusals: Refusals) -> None:
+    """Refuse the rare layers whose gradients at ties and kinks are not those of the backend."""
+    backend = keras.backend.backend()
+    for call in t.trace.calls:
+        with refusals.about(describe(call.operation)):
+            is_extremum = type(call.operation) in (keras.layers.Maximum, keras.layers.Minimum)
+            shares_ties = is_extremum and backend != "tensorflow" and any(map(is_masked, call.inputs))
+            require(not shares_ties, "masked inputs are not supported")
+    for layer in _private.all_layers(t.model):
+        with refusals.about(describe(layer)):
+            is_leaky = type(layer) in RECURRENT and layer.activation is keras.activations.leaky_relu
+            require(not (is_leaky and backend == "jax"), "activation=leaky_relu is not supported")
+
+
+def warn_of_differences(t: Translation) -> None:
     backend = keras.backend.backend()
     if keras_release() > NEWEST_KERAS:
         tested = ".".join(map(str, NEWEST_KERAS))
         warn(f"dlnode is tested up to Keras {tested}, and may differ from {keras.__version__}; upgrade dlnode")
     if backend == "tensorflow":
         _warn_of_tensorflow(t)
-    if backend != "jax" and has_exact_outputs:
-        warn(f"dlnode follows {REFERENCE}, where an absolute error of exactly 0 has the gradient 1 instead of 0")
     has_masked_metrics = any(is_masked(output.tensor) and output.fields["metrics"] for output in t.objectives.outputs)
     if has_masked_metrics and keras_release() < (3, 12):
         warn("unlike this Keras, dlnode leaves masked timesteps out of the metrics of validation, as Keras 3.12 does")
-    elif has_masked_metrics and backend != "jax":
-        warn(f"dlnode follows {REFERENCE}, where the metrics of training also count masked timesteps")
-    sequences = [call for call in t.trace.calls if getattr(call.operation, "return_sequences", False)]
-    if any(is_masked(call.x) and not is_masked(call.output) for call in sequences):
-        warn(f"unlike {REFERENCE}, this Keras drops the mask after a recurrent layer, so dlnode does too")
-    recurrent = [layer for layer in _private.all_layers(t.model) if type(layer) in RECURRENT]
-    if backend == "jax" and any(layer.activation is keras.activations.leaky_relu for layer in recurrent):
-        warn("within a recurrent layer, dlnode's leaky_relu has the gradient 0.2 at exactly 0, and that of JAX has 1")
     if t.callbacks.plateau and t.callbacks.keeps_best(t.callbacks.plateau):
         warn(
             "this Keras compares with the best value that ReduceLROnPlateau has seen in an earlier fit, but dlnode "

@@ -110,7 +110,6 @@ class Translation(Converted):
         self.inputs, self.trace, self.net = inputs, inputs.trace, inputs.net
         self.tensors, self.origins = self.net.tensors, self.net.origins
         self.has_weights = any(source and source.first.weight is not None for source in (training, self.validation))
-        self.has_exact_outputs = False  # known after the check
         self.objectives = Objectives(self.model, self.trace.outputs, self.net, inputs.masks, refusals)
         self.scalars = dict(sorted(self.objectives.scalars.items()))
         if request.validation:
@@ -155,10 +154,10 @@ class Translation(Converted):
             raise NeedsFeed("its masked loss has other batches than training", is_validation=True)
 
     def check(self, directory: Path, machines: int) -> None:
-        self.job_scalars, self.has_exact_outputs = _check.check(self, directory)
+        self.job_scalars = _check.check(self, directory)
 
     def warn(self) -> None:
-        _differences.warn_of_differences(self, self.has_exact_outputs)
+        _differences.warn_of_differences(self)
 
     @property
     def frozen(self) -> dict[str, Tensor]:
@@ -244,6 +243,7 @@ class Translation(Converted):
         return {
             "name": "keras",
             "definitions": "keras",
+            "keras_backend": backend if (backend := keras.backend.backend()) in ("tensorflow", "torch") else "jax",
             "data": {"arrays": arrays},
             "model": self.net.layers,
             "weights": {"from": _job_file.WEIGHTS},
@@ -259,6 +259,7 @@ class Translation(Converted):
     def key(self, job: Json, sizing: Sizing) -> str:
         identity = self.starting_at(job, 0, _private.global_seed())
         identity |= {"initial_epoch": self.epochs.numbers.start, "checkpoint": None}
+        del identity["keras_backend"]  # a run continues with the formulas with which it began
         if "feed" in identity:  # the sizes of the first batches may be random
             identity["feed"] = self.request.fed_kinds
         if self.epochs.is_fed:
