@@ -102,11 +102,11 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 	for _, c := range []struct{ name, text, want string }{
 		{
 			"empty", "",
-			"job.yaml:1: the file is empty (want a map of name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs)",
+			"job.yaml:1: the file is empty (want a map of name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, keras_backend, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs)",
 		},
 		{
 			"only comments", "# nothing\n",
-			"job.yaml:1: the file is empty (want a map of name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs)",
+			"job.yaml:1: the file is empty (want a map of name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, keras_backend, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs)",
 		},
 		{
 			"a table", "size,price\n1,2\n",
@@ -114,7 +114,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"a list", "- a\n",
-			"job.yaml:1: a list (want a map of name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs)",
+			"job.yaml:1: a list (want a map of name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, keras_backend, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs)",
 		},
 		{
 			"two documents", small + "---\nname: b\n",
@@ -126,7 +126,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"unknown field", with("epoch: 3\n"),
-			"job.yaml:10: epoch: unknown field (want name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs; did you mean epochs?)",
+			"job.yaml:10: epoch: unknown field (want name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, keras_backend, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs; did you mean epochs?)",
 		},
 		{
 			"field outside its section", "nesterov: true\noptimizer: sgd\n" + small,
@@ -362,7 +362,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"several, by line", "epoch: 1\ndata: minst\nmodel: [flaten]\nloss: 3\nbatch: {global: 0}\n",
-			"job.yaml:1: epoch: unknown field (want name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs; did you mean epochs?)\n" +
+			"job.yaml:1: epoch: unknown field (want name, seed, data, feed, augment, pretrained, model, program, weights, trainable_from, lora, loss, label_smoothing, clip_probabilities, class_weight, class_weight_by_name, balance_classes, metrics, positive_class, outputs, optimizer, sparse_optimizer, clip_norm, precision, definitions, keras_backend, batch, shuffle, shuffle_window, sync, epochs, steps_per_epoch, validation, early_stopping, reduce_on_plateau, on_nonfinite, numerics, checkpoint, min_nodes, gradient_checkpointing or batch_logs; did you mean epochs?)\n" +
 				"job.yaml:2: data: \"minst\" is not a dataset (want mnist or files; did you mean mnist?)\n" +
 				"job.yaml:3: model[0]: \"flaten\" is not a layer (want dense, dropout or flatten; did you mean flatten?)\n" +
 				"job.yaml:4: loss: \"3\" is not allowed (want sparse_categorical_crossentropy or mean_squared_error)\n" +
