@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, hash_of, regression, stack, tokens
-from dlnode._data import _blocks, _pace
+from dlnode._data import _blocks, _encoding, _pace
 from dlnode.keras import DifferenceWarning, ProgramError
 from keras import callbacks, layers
 from keras.src.legacy.preprocessing.image import ImageDataGenerator
@@ -260,14 +260,17 @@ def test_a_full_feed_forces_checkpoints(tmp_path: Path, monkeypatch: pytest.Monk
     assert 0 < max(sizes) < 3 * (40_000 + 17_000)
 
 
-def test_a_truncated_block_is_written_again(tmp_path: Path) -> None:
-    layout, columns = _blocks.Layout([3, 1], True, False), [floats(2, 3), floats(2, 1)]
+@pytest.mark.parametrize("name", ["000000000001.block", f"{_encoding.hash_of([b'second']).hex()}.program"])
+def test_a_block_is_written_again_if_it_or_its_program_is_truncated(name: str, tmp_path: Path) -> None:
+    layout, arrays = _blocks.Layout([3, 1], True, False), [floats(2, 3), np.arange(5)]
     writer = _blocks.Writer(tmp_path, layout, 1 << 20)
-    for _ in range(3):
-        writer.append(columns, _blocks.Flags.IS_LAST)
-    second = writer.directory / "000000000001.block"
-    second.write_bytes(second.read_bytes()[:-1])
-    assert (_blocks.Writer(tmp_path, layout, 1 << 20).position.epoch, len(list(second.parent.iterdir()))) == (2, 1)
+    for program in b"first", b"second", b"":
+        writer.append(_encoding.Tensors(arrays, 2, program, is_for_step=True), _encoding.Flags.IS_LAST)
+    assert _blocks.Writer(tmp_path, layout, 1 << 20).position == writer.position
+    truncated = writer.directory / name
+    truncated.write_bytes(truncated.read_bytes()[:-1])
+    assert _blocks.Writer(tmp_path, layout, 1 << 20).position.epoch == 2
+    assert len(list(writer.directory.glob("*.block"))) == 1
 
 
 @pytest.mark.parametrize(
@@ -301,9 +304,9 @@ def test_machines_stores_a_dataset_with_a_hook_as_earlier_releases_did(tmp_path:
 
 
 def test_the_advice_names_the_source_or_the_link() -> None:
-    def advice(waited: float, reading: float, is_remote: bool) -> str:
+    def advice(waited: float, reading: float, is_remote: bool, tracing: float = 0) -> str:
         feeder: Any = SimpleNamespace(samples=1000, seconds=reading, bytes=5e7, last_step=None)
-        feeder.position = _blocks.Position()
+        feeder.position, feeder.tracing_seconds, feeder.programs = _blocks.Position(), tracing, {b"step"}
         pace, texts = _pace.Pace(feeder, is_remote), []
         for turn in range(3):  # the nodes had waited for an hour before this process began
             feed = {"samples": 1000 * turn, "seconds": 2 * turn, "waited_seconds": 3600 + waited * turn}
@@ -314,3 +317,4 @@ def test_the_advice_names_the_source_or_the_link() -> None:
     assert advice(1, 3, False) == ""
     assert "could train on 500 samples/s, but Python reads 100." in advice(8, 10, False)
     assert "the link from Python carries 100 (5.0 MB/s)" in advice(8, 1, True)
+    assert "Python traces a step for each new shape" in advice(8, 0.1, False, tracing=10)

@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 from common import assert_same_training, fit, flat, floats, hash_of, stack
 from dlnode.keras import DifferenceWarning, ProgramError, TranslationError
-from dlnode.keras._traced import _check, _job
+from dlnode.keras._traced import _check
 from keras import callbacks, layers, ops
 
 pytestmark = pytest.mark.traced
@@ -258,14 +258,6 @@ def test_a_fit_resumes_although_a_variable_is_nan(tmp_path: Path) -> None:
         with pytest.raises(KeyboardInterrupt):
             fit(model, floats(8, 3), floats(8, 2), epochs=40, callbacks=[stop], dir=tmp_path)
     assert [path.name for path in tmp_path.glob("fit-*")] == ["fit-1"]
-
-
-def test_too_many_sizes_end_the_fit_with_the_trained_weights(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_job, "MOST_FURTHER_SIZES", 1)
-    model = gated()[0]
-    with pytest.raises(ValueError, match="Give the batches fewer sizes"):
-        fit(model, batches_of([8, 8, 8, 8, 5, 4, 8]))
-    assert flat([model.optimizer.iterations]) == 5
 
 
 def test_an_interrupted_fit_resumes_to_the_same_hash(tmp_path: Path) -> None:

@@ -3,5 +3,6 @@
     _samples                  the batches of a tensor program as the arrays of its job
     _store                    data that is written once, as .npy files
     _feeder, _blocks          data that is read while the nodes train; its files
+    _encoding                 the bytes of a batch in those files
     _pace                     whether the nodes wait for it
 """

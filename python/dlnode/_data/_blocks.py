@@ -4,26 +4,18 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import enum
-import hashlib
+import os
 import shutil
-import struct
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, BinaryIO
 
-import numpy as np
-
+from dlnode._data import _encoding
+from dlnode._data._encoding import HASH_BYTES, HEADER, MAGIC, Flags, Tensors, hash_of
 from dlnode._json import Json
 from dlnode._run import _checkpoints
-
-_MAGIC = b"dlnfeed\x01"
-_HEADER = struct.Struct("<8s3Q")  # the magic, the first batch, the end, and the oldest batch that is kept
-_LABEL = struct.Struct("<IId")  # the flags, the number of samples, and the learning rate
-_LENGTH = struct.Struct("<I")  # of a program
-_HASH_BYTES = 32
 
 # A block ends when it has so many bytes, or when the last one has ended so long ago.
 _BLOCK_BYTES = 4 << 20
@@ -38,20 +30,12 @@ _MOST_SAVES = 3
 _RELEASE_SECONDS = 0.1  # between two looks at the checkpoints
 
 
-class Flags(enum.IntEnum):  # combining these gives plain integers, which are faster than those of IntFlag
-    VALIDATES = 1
-    IS_LAST = 2
-    SAVES = 4
-    HAS_RATE = 8
-    HAS_PROGRAM = 16
-
-
 @dataclass(frozen=True)
 class Position:
     """A place between two batches of a feed."""
 
     batches: int = 0  # before it, of both kinds
-    hash: bytes = bytes(_HASH_BYTES)  # of those
+    hash: bytes = bytes(HASH_BYTES)  # of those
     steps: int = 0  # the training batches among them
     epoch: int = 1  # of the next batch
     is_validating: bool = False  # whether that is a validation batch
@@ -114,11 +98,16 @@ class Writer:
         self.unsaved_bytes = self.unsaved_batches = 0  # since the last of those
         self.file: BinaryIO | None = None  # of the block that is being written
         self.first = 0  # its first batch
+        self.named: dict[bytes, None] = {}  # the hashes of the programs that its batches name, in their order
+        self.programs: dict[bytes, bytes] = {}  # the hash of each program that this process has written
         self.sealed_at = self.released_at = 0.0
         self._keep_blocks()
 
     def _path(self, first: int) -> Path:
         return self.directory / f"{first:012d}.block"
+
+    def _program_path(self, name: bytes) -> Path:
+        return self.directory / f"{name.hex()}.program"
 
     def _keep_blocks(self) -> None:
         """Advance the position through the blocks of an earlier process. Delete all that do not continue it."""
@@ -135,36 +124,20 @@ class Writer:
         """Advance the position through a block, if that is intact and continues it."""
         at, saves = self.position, []
         try:
-            for number, previous, digest, hashed in self._batches(path.read_bytes()):
-                flags, _, rate = _LABEL.unpack_from(hashed)
-                if number < at.batches:
+            for batch in _encoding.decode(path.read_bytes(), self.layout.widths):
+                if batch.number < at.batches:
                     continue
-                if (number, previous) != (at.batches, at.hash) or _hash(previous, [hashed]) != digest:
+                if (batch.number, batch.previous) != (at.batches, at.hash):
                     return False
-                at = self.layout.after(at, flags, rate, digest)
-                saves += [at.batches] if flags & Flags.SAVES else []
-        except (struct.error, ValueError):  # a power failure has truncated it
+                if batch.program and hash_of([self._program_path(batch.program).read_bytes()]) != batch.program:
+                    return False
+                at = self.layout.after(at, batch.flags, batch.rate, batch.hash)
+                saves += [at.batches] if batch.flags & Flags.SAVES else []
+        except (FileNotFoundError, ValueError):  # a power failure has truncated it, or has lost its program
             return False
         self.position = at
         self.saves += saves
         return True
-
-    def _batches(self, block: bytes) -> Iterator[tuple[int, bytes, bytes, memoryview]]:
-        """Yield the number of each batch of a block, the hash before it, its own, and the bytes of that."""
-        magic, first, end, _ = _HEADER.unpack_from(block)
-        offset, widths = _HEADER.size, self.layout.widths
-        for number in range(first, end if magic == _MAGIC else first):
-            start = offset + 2 * _HASH_BYTES
-            flags, samples, _ = _LABEL.unpack_from(block, start)
-            sizes = struct.unpack_from(f"{len(widths)}B", block, start + _LABEL.size)
-            stop = start + _LABEL.size + len(widths) + samples * sum(w * size for w, size in zip(widths, sizes))
-            if flags & Flags.HAS_PROGRAM:
-                stop += _LENGTH.size + _LENGTH.unpack_from(block, stop)[0]
-            hashes = block[offset : offset + _HASH_BYTES], block[offset + _HASH_BYTES : start]
-            yield number, *hashes, memoryview(block)[start:stop]
-            offset = stop
-        if offset != len(block):
-            raise ValueError("the block has another length than its batches")
 
     def is_full(self) -> bool:
         """Report whether the next batch has to wait for a checkpoint. It deletes the blocks that one covers."""
@@ -182,23 +155,20 @@ class Writer:
                 with contextlib.suppress(FileNotFoundError, PermissionError):  # on Windows, it may still be open
                     self._path(self.blocks.popleft()).unlink()
 
-    def append(self, columns: Sequence[Any], flags: int, rate: float = 0, program: bytes = b"") -> None:
-        """Add a batch. Each column is a contiguous array of float32 or uint8, with a row for each sample."""
-        flags |= Flags.HAS_PROGRAM if program else 0
-        self.unsaved_bytes += sum(column.nbytes for column in columns) + len(program)
+    def append(self, batch: Tensors, flags: int, rate: float = 0) -> None:
+        program = self._name_of(batch.program) if batch.program else b""
+        self.unsaved_bytes += sum(array.nbytes for array in batch.arrays)
         self.unsaved_batches += 1
         if self.unsaved_bytes >= self.save_bytes or self.unsaved_batches >= _SAVE_BATCHES:
             flags |= Flags.SAVES
             self.unsaved_bytes = self.unsaved_batches = 0
-        label = _LABEL.pack(flags, len(columns[0]), rate) + bytes(column.itemsize for column in columns)
-        parts = [label, *(column.reshape(-1).view(np.uint8).data for column in columns)]
-        if program:
-            parts += [_LENGTH.pack(len(program)), program]
-        digest = _hash(self.position.hash, parts)
+        digest, pieces = _encoding.encode(self.position.hash, batch, flags, rate, program)
 
         file = self.file or self._begin_block()
+        if program:
+            self.named[program] = None
         try:
-            file.writelines([self.position.hash, digest, *parts])
+            file.writelines(pieces)
         except BaseException:  # the block may end within this batch, so no later call may complete it
             self.close()
             raise
@@ -209,11 +179,25 @@ class Writer:
         if is_due or flags & (Flags.SAVES | Flags.IS_LAST):
             self.seal()
 
+    def _name_of(self, program: bytes) -> bytes:
+        """Return the hash of a program, which is then on the disk."""
+        if program not in self.programs:
+            name, partial = hash_of([program]), self.directory / "program.partial"
+            partial.unlink(missing_ok=True)
+            with partial.open("xb") as file:
+                file.write(program)
+                file.flush()
+                os.fsync(file.fileno())
+            partial.replace(self._program_path(name))
+            self.programs[program] = name
+        return self.programs[program]
+
     def _begin_block(self) -> BinaryIO:
         partial = self.directory / "next.partial"
         partial.unlink(missing_ok=True)
         self.file, self.first = partial.open("xb"), self.position.batches
-        self.file.write(bytes(_HEADER.size))
+        self.file.write(bytes(HEADER.size))
+        self.named.clear()
         return self.file
 
     def seal(self) -> None:
@@ -222,9 +206,10 @@ class Writer:
             return
         file, self.file = self.file, None
         with file:
+            file.write(_encoding.list_of(list(self.named)))
             file.seek(0)
             oldest = self.blocks[0] if self.blocks else self.first
-            file.write(_HEADER.pack(_MAGIC, self.first, self.position.batches, oldest))
+            file.write(HEADER.pack(MAGIC, self.first, self.position.batches, oldest))
         Path(file.name).rename(self._path(self.first))
         self.blocks.append(self.first)
         self.sealed_at = time.monotonic()
@@ -236,10 +221,3 @@ class Writer:
             with contextlib.suppress(OSError):  # the disk is full, which the caller has learned
                 file.close()
             Path(file.name).unlink(missing_ok=True)
-
-
-def _hash(previous: bytes, parts: Sequence[Any]) -> bytes:
-    digest = hashlib.sha256(previous)
-    for part in parts:
-        digest.update(part)
-    return digest.digest()

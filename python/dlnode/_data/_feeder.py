@@ -6,7 +6,6 @@ other code of the user, and Ctrl-C interrupts any of it.
 
 from __future__ import annotations
 
-import hashlib
 import itertools
 import math
 import time
@@ -17,7 +16,8 @@ from typing import Any, NamedTuple, Protocol
 import numpy as np
 
 from dlnode._data import _blocks
-from dlnode._data._blocks import Flags, Layout, Position, Writer
+from dlnode._data._blocks import Layout, Position, Writer
+from dlnode._data._encoding import Flags, Tensors, hash_of
 from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._refusals import TranslationError, require
@@ -27,7 +27,7 @@ STOP_STEPS = 100  # from the batch whose callback stops training to the last bat
 
 
 class Batch(NamedTuple):
-    """A batch as a front end gives it."""
+    """The columns of a batch, as a front end gives them."""
 
     arrays: dict[str, Any]  # by their names in the job
     program: bytes = b""  # with its step, if the job lacks that
@@ -36,7 +36,7 @@ class Batch(NamedTuple):
 class Batches(Protocol):
     """The training or the validation data."""
 
-    def epoch(self) -> Iterator[Batch]:
+    def epoch(self) -> Iterator[Batch | Tensors]:
         """Yield the batches of the next epoch. A TranslationError says what is wrong with one."""
 
     def skip_epoch(self) -> None:
@@ -61,21 +61,13 @@ class Feed:
     state_bytes: int  # that a checkpoint writes
 
 
-class Columns(NamedTuple):
-    """A batch as the feed stores it."""
-
-    arrays: list[Any]
-    program: bytes
-
-
 class Feeder:
     """Epochs count from 1, as in the job."""
 
     def __init__(self, feed: Feed, run: Run) -> None:
         self.feed, self.run = feed, run
         self.training, self.validation = feed.training, feed.validation
-        self.empty = [column[:0] for column in self._columns(feed.example)]
-        widths = [int(np.prod(column.shape[1:])) for column in self.empty]
+        widths = [column.shape[1] for column in self._columns(feed.example)]
         self.layout = Layout(widths, bool(self.training), bool(self.validation))
         self.writer: Writer | None = None  # until `open`
         self.position = Position()  # up to which the sources were read by an earlier process
@@ -90,6 +82,8 @@ class Feeder:
         self.error: Exception | None = None  # with which a source has failed
         self.is_exhausted = False  # whether the training data has ended for good
         self.samples, self.bytes, self.seconds = 0, 0, 0.0  # that were read, and the time for that
+        self.programs: set[bytes] = set()  # that those batches have brought
+        self.tracing_seconds = 0.0  # for the batches that were the first to bring one; `seconds` leaves them out
         self._first_batch = run.path / "first-batch"  # it has the hash of the values in that batch
 
     def open(self) -> None:
@@ -109,9 +103,11 @@ class Feeder:
     def advance(self) -> bool:
         """Read the next batch, if that is allowed now. Report whether it was."""
         assert self.writer, "the feed is open"
-        began = time.monotonic()
+        began, programs = time.monotonic(), len(self.programs)
         has_read = not self.writer.is_full() and next(self.items, False)
-        if has_read:
+        if len(self.programs) > programs:
+            self.tracing_seconds += time.monotonic() - began
+        elif has_read:
             self.seconds += time.monotonic() - began
         else:
             self.writer.seal()
@@ -153,15 +149,15 @@ class Feeder:
             if is_repeating is False:
                 reader.skip_epoch()
                 continue
-            for columns in self._read(reader, validates):
-                if is_repeating is None and not (is_repeating := self._is_first_batch(columns)):
+            for batch in self._read(reader, validates):
+                if is_repeating is None and not (is_repeating := self._is_first_batch(batch)):
                     reader.abandon_epoch()
                     break
                 yield True
 
-    def _is_first_batch(self, columns: Columns) -> bool:
+    def _is_first_batch(self, batch: Tensors) -> bool:
         """Compare a batch with the one with which the run began, and say what follows from that."""
-        is_same = self._first_batch.exists() and self._first_batch.read_text(encoding="utf-8") == _digest(columns)
+        is_same = self._first_batch.exists() and self._first_batch.read_text(encoding="utf-8") == _digest(batch)
         if is_same:
             say("the data begins as it did in this run, so it is read again up to where the run was")
         else:
@@ -190,29 +186,29 @@ class Feeder:
         """Write the training or the validation batches of an epoch, apart from those that the feed has already."""
         kind = Flags.VALIDATES if validates else Flags.HAS_RATE
         if validates and not self.feed.validates(epoch):
-            writer.append(self.empty, kind | Flags.IS_LAST)
+            writer.append(Tensors([], 0), kind | Flags.IS_LAST)
             return
         skipped = writer.position.in_epoch
         rates = itertools.repeat(0.0) if validates else self.feed.rates(writer.position)
 
-        def write(columns: Columns, flags: int = 0) -> None:
+        def write(batch: Tensors, flags: int = 0) -> None:
             if writer.position.batches == 0 or validates and not self.training and not self._first_batch.exists():
-                replace_file(self._first_batch, _digest(columns))
+                replace_file(self._first_batch, _digest(batch))
             if not 0 <= (rate := next(rates)) < math.inf:
                 step = writer.position.steps
                 raise ValueError(f"the learning rate of step {step} is {rate} (want a finite number of at least 0)")
-            writer.append(columns.arrays, kind | flags, rate, columns.program)
+            writer.append(batch, kind | flags, rate)
 
         held = None  # only the next batch shows whether this one is the last
         try:
-            for index, columns in enumerate(self._read(reader, validates)):
+            for index, batch in enumerate(self._read(reader, validates)):
                 if held and index > skipped:
                     while not validates and self.last_step is not None and writer.position.steps >= self.last_step:
                         yield False
                     if not validates and writer.position.steps + 1 >= (self.stop_step or math.inf):
                         break
                     write(held)
-                held = columns
+                held = batch
                 yield True
         except _SourceError:
             if held and index >= skipped:
@@ -227,7 +223,7 @@ class Feeder:
 
     # Reading
 
-    def _read(self, reader: Batches, validates: bool) -> Iterator[Columns]:
+    def _read(self, reader: Batches, validates: bool) -> Iterator[Tensors]:
         """Yield the batches of a source's next epoch."""
         name = "validation_data" if validates else "x"
         try:
@@ -238,12 +234,16 @@ class Feeder:
         except Exception as error:
             raise _SourceError(error) from None
 
-    def _convert(self, batch: Batch, validates: bool) -> Columns:
-        columns = self._columns(batch.arrays)
-        require(len(set(map(len, columns))) == 1, "its arrays have different numbers of samples")
-        self.samples += 0 if validates else len(columns[0])
-        self.bytes += sum(column.nbytes for column in columns)
-        return Columns(columns, batch.program)
+    def _convert(self, batch: Batch | Tensors, validates: bool) -> Tensors:
+        if isinstance(batch, Batch):
+            columns = self._columns(batch.arrays)
+            require(len(set(map(len, columns))) == 1, "its arrays have different numbers of samples")
+            batch = Tensors(columns, len(columns[0]), batch.program)
+        self.samples += 0 if validates else batch.samples
+        self.bytes += sum(array.nbytes for array in batch.arrays)
+        if batch.program:
+            self.programs.add(batch.program)
+        return batch
 
     def _columns(self, arrays: Json) -> list[Any]:
         parts = ([_column(arrays[name], self.feed.allows_nonfinite) for name in names] for names in self.feed.columns)
@@ -267,8 +267,5 @@ def _column(array: Any, allows_nonfinite: bool) -> Any:
     return column
 
 
-def _digest(columns: Columns) -> str:
-    digest = hashlib.sha256()
-    for column in columns.arrays:
-        digest.update(column.data)
-    return digest.hexdigest()
+def _digest(batch: Tensors) -> str:
+    return hash_of(batch.arrays).hex()

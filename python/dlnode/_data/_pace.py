@@ -33,6 +33,9 @@ class Pace:
 
     def _cause(self, delivered: float) -> str:
         feeder = self.feeder
+        if feeder.tracing_seconds > feeder.seconds and feeder.samples < 2 * delivered * feeder.tracing_seconds:
+            cost = f"{feeder.tracing_seconds:,.0f} s for {len(feeder.programs)} shapes so far"
+            return f"Python traces a step for each new shape of a batch ({cost}). Fewer shapes shorten that time"
         read = feeder.samples / feeder.seconds
         if read < 2 * delivered:
             remedy = "Read in parallel (workers= of a PyDataset, num_parallel_calls= of map), cache what is not random"

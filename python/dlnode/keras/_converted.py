@@ -10,6 +10,8 @@ from typing import Any
 
 import numpy as np
 
+from dlnode._data import _feeder
+from dlnode._data._encoding import Tensors
 from dlnode._json import Json
 from dlnode._refusals import Refusals, require
 from dlnode._run import _rates
@@ -97,9 +99,9 @@ class Converted(abc.ABC):
         """The number of samples in the largest of the first batches."""
         return max(source.batch_size for source in (self.training, self.validation) if source)
 
-    def for_feed(self, batch: Batch, is_training: bool) -> tuple[dict[str, Any], bytes]:
-        """Return the arrays of a fed batch, and the program that it must bring. That is usually empty."""
-        return self.arrays(batch, is_training=is_training), b""
+    def for_feed(self, batch: Batch, is_training: bool) -> _feeder.Batch | Tensors:
+        """Return a batch as the feeder takes it."""
+        return _feeder.Batch(self.arrays(batch, is_training=is_training))
 
     # The state
 

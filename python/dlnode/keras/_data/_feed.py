@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from dlnode._data._blocks import Position
+from dlnode._data._encoding import Tensors
 from dlnode._data._feeder import Batch, Feed
 from dlnode._refusals import TranslationError, warn
 from dlnode._run import _job_file
@@ -38,7 +39,7 @@ def feed_of(t: Converted, run: Run) -> Feed:
         validates=lambda epoch: t.epochs.validates(t.epochs.numbers[epoch - 1]),
         rates=_Rates(t, run.optimizer_step).after,
         columns=t.column_names(),
-        example=t.arrays(t.training.first),
+        example=t.example_arrays(t.training.fed.example if t.training.fed else t.training.first),
         allows_nonfinite=t.ALLOWS_NONFINITE,
         state_bytes=sum(4 * math.prod(variable.shape) for variable in variables),
     )
@@ -48,7 +49,7 @@ class _Batches:
     def __init__(self, t: Converted, reader: Reader, is_training: bool, largest: int) -> None:
         self.t, self.reader, self.is_training, self.largest = t, reader, is_training, largest
 
-    def epoch(self) -> Iterator[Batch]:
+    def epoch(self) -> Iterator[Batch | Tensors]:
         """Yield the batches of the next epoch. If that has none, yield those of the epoch after it."""
         for is_second in False, True:
             has_batches = False
@@ -61,13 +62,13 @@ class _Batches:
             if has_batches:
                 return
 
-    def _convert(self, element: Any) -> Batch | None:
-        """Return the job's arrays for an element of the data, or None if it has no samples."""
+    def _convert(self, element: Any) -> Batch | Tensors | None:
+        """Return an element of the data as the nodes take it, or None if it has no samples."""
         batch = to_batch(element)
-        if batch.size > self.largest:
+        if (size := batch.size) > self.largest:
             remedy = "make the first batches as large as any, or pass microbatch= with the size of the largest"
-            raise TranslationError(f"it has {batch.size} samples, but the run has room for {self.largest}; {remedy}")
-        return Batch(*self.t.for_feed(batch, self.is_training)) if batch.size else None
+            raise TranslationError(f"it has {size} samples, but the run has room for {self.largest}; {remedy}")
+        return self.t.for_feed(batch, self.is_training) if size else None
 
     def skip_epoch(self) -> None:
         self.reader.skip_epoch()

@@ -13,7 +13,7 @@ import numpy as np
 from dlnode._refusals import TranslationError
 from dlnode.keras import _private
 from dlnode.keras._data import _tf_data
-from dlnode.keras._data._batches import Batch, count_samples
+from dlnode.keras._data._batches import Batch, count_samples, from_arrays, sliceable
 from dlnode.keras._objects import overrides
 
 # The iterators of the last fits that were refused after their probes, by id. Another fit still gets all their elements.
@@ -42,7 +42,7 @@ class ArrayBatches(keras.utils.PyDataset):
 
     def __init__(self, data: Batch, batch_size: int, shuffle: bool) -> None:
         super().__init__()
-        self.data, self.batch_size, self.shuffle = data.map(_indexable), batch_size, shuffle
+        self.data, self.batch_size, self.shuffle = sliceable(data).map(_indexable), batch_size, shuffle
         self.order = np.arange(count_samples(data))
         self.random = np.random.default_rng(_private.seed())
 
@@ -53,7 +53,8 @@ class ArrayBatches(keras.utils.PyDataset):
         if self.shuffle and index == 0:  # a pass may span several epochs
             self.random.shuffle(self.order)
         chosen = self.order[index * self.batch_size : (index + 1) * self.batch_size]
-        return tuple(part for part in self.data.map(lambda array: _take(array, chosen)) if part is not None)
+        batch = from_arrays(self.data.map(lambda array: _take(array, chosen)))
+        return tuple(part for part in batch if part is not None)
 
 
 def _indexable(array: Any) -> Any:

@@ -26,9 +26,11 @@ from dlnode.keras._data._batches import (
     are_arrays,
     are_equal,
     count_samples,
+    from_arrays,
     joined,
     of_one_shape,
     rows,
+    sliceable,
     to_batch,
     to_numpy,
 )
@@ -73,10 +75,11 @@ def open_fed(data: Batch, reading: Reading, reason: str) -> Source:
     if not probed:
         raise ValueError("the dataset is empty")
     example = max(probed, key=lambda batch: (batch.size, sum(array.size for array in batch.arrays)))
-    alike = [batch for batch in probed if batch.shapes == example.shapes]
+    alike = [batch for batch in probed if batch.is_even and batch.shapes == example.shapes]
     is_uneven = len({batch.size for batch in probed}) > 1
     fed = Fed(reader, reason, example, is_uneven, len(alike) < len(probed) or reason == SEVERAL_SHAPES)
-    return Source(lambda _: (), rows(joined(alike), 0, FIRST_SAMPLES), example.size, shuffle, fed)
+    first = rows(joined(alike), 0, FIRST_SAMPLES) if example.is_even else example
+    return Source(lambda _: (), first, example.size, shuffle, fed)
 
 
 def _stored(x: Any, reading: Reading) -> Source:
@@ -168,11 +171,11 @@ def _shuffles_arrays(reading: Reading) -> bool:
 
 
 def _arrays(data: Batch, reading: Reading) -> Source:
-    count, batch_size = count_samples(data), _batch_size(data, reading)
+    count, batch_size, dense = count_samples(data), _batch_size(data, reading), sliceable(data)
 
     def read(size: int) -> Iterator[Batch]:
         for start in range(0, count, size):
-            yield to_batch(tuple(rows(data, start, start + size)))
+            yield from_arrays(rows(dense, start, start + size))
 
     source = Source(read, next(read(FIRST_SAMPLES)), batch_size, _shuffles_arrays(reading))
     source.is_sized_by_steps = not reading.batch_size and batch_size != _DEFAULT_BATCH_SIZE

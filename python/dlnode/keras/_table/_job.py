@@ -20,7 +20,7 @@ from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._callbacks import _logs
 from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
-from dlnode.keras._data._batches import Batch, flatten, for_layers, without_bools
+from dlnode.keras._data._batches import Batch, flatten, for_layers, in_float32, without_bools
 from dlnode.keras._data._calls import call_model, is_masked, symbolic, trace
 from dlnode.keras._data._leading import to_backend
 from dlnode.keras._data._source import Source
@@ -56,7 +56,7 @@ def translate(request: Request, rules: Rules, refusals: Refusals) -> Translation
     with refusals.about(describe(model)):
         has_call = overrides(model, keras.Model, "call")
         if training and (has_call or not has_own_step):
-            first = without_bools(training.first)
+            first = without_bools(in_float32(training.first))
             is_assigned = not has_own_step and _build(model, training, refusals)
             inputs = _translate_calls(model, first, rules, refusals)
     if not inputs:
@@ -72,7 +72,7 @@ def translate(request: Request, rules: Rules, refusals: Refusals) -> Translation
 
 def _build(model: Any, training: Source, refusals: Refusals) -> bool:
     """Build a model and its losses as `model.fit` does, if that is possible. Raise the error of a faulty model."""
-    batch = without_bools(training.first)
+    batch = without_bools(in_float32(training.first))
     if batch.y is None or not model.loss:
         return False
     with refusals.about(describe(model)):
@@ -87,7 +87,7 @@ def runs_in_keras(model: Any, training: Source) -> bool:
     """Report whether Keras can compute the loss of a batch."""
     samples = np.arange(training.first_size) % training.first.size
     try:
-        x, y, weight = without_bools(training.first).map(lambda array: to_backend(array[samples]))
+        x, y, weight = without_bools(in_float32(training.first)).map(lambda array: to_backend(array[samples]))
         with keras.StatelessScope(collect_losses=True):
             model.compute_loss(x, y, call_model(model, x, training=False), weight)
     except Exception:

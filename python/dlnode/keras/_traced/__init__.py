@@ -12,6 +12,7 @@ Begin with _job, which has these parts:
       _lower                    one step as a function of the format
       _effects                  Python code that draws random numbers, or differs from call to call
       _state                    the variables, with their names and roles
+    _logs                     the logs of a step, from the values of the job
     _stored                   those variables as the tensors of a checkpoint
     _check, _probe            the comparison with Keras on the first batch
     _resuming                 whether a stored run belongs to this fit

@@ -10,6 +10,7 @@ from typing import Any, cast
 import keras
 import numpy as np
 
+from dlnode._data._samples import is_even, size_of
 from dlnode._graph import _file, _random
 from dlnode._graph._functions import TYPES
 from dlnode._graph._state import Held
@@ -67,13 +68,16 @@ class Tracer:
         self.origins = Origins(self.backend.named_scope)
 
     def step(self, kind: str, batch: Batch, size: int) -> Step:
-        def symbolic(array: Any) -> Any:
-            return None if array is None else keras.KerasTensor((size, *array.shape[1:]), self.dtype(array))
+        """`size` replaces the length of the batch, unless its tensors have several lengths."""
+        has_rows = is_even(_arrays(batch))
 
-        step = Step(self.model, kind, keras.tree.map_structure(symbolic, _data(batch)), self.origins, self.front)
-        sizes = {array.shape[0] for array in _arrays(batch)}
-        require(len(sizes) == 1, f"the data: the tensors of a batch have different numbers of samples: {sizes}")
-        return step
+        def symbolic(array: Any) -> Any:
+            if array is None:
+                return None
+            dtype = self.dtype(array)
+            return keras.KerasTensor((size, *array.shape[1:]) if has_rows else tuple(array.shape), dtype)
+
+        return Step(self.model, kind, keras.tree.map_structure(symbolic, _data(batch)), self.origins, self.front)
 
     def lower(self, step: Step) -> Lowered:
         """Build what is missing, and return the function of a step. Raises TranslationError."""
@@ -133,12 +137,17 @@ class Captured:
 
     def further(self, kind: str, batch: Batch) -> bytes:
         """Return a program with the same state and one step, "train" or "test", for the size and shapes of a batch."""
-        size = _arrays(batch)[0].shape[0]
+        size = size_of(_arrays(batch))
         return self.encode([self.tracer.lower(self.tracer.step(kind, batch, size))])
 
     def encode(self, steps: list[Lowered]) -> bytes:
         connected = [_lower.connect(step, self.state, self.key, self.constants) for step in steps]
         return _file.encode(self.state.entries, connected)
+
+
+def keeps_float64() -> bool:
+    """Report whether the backend passes such an array to a step as it is."""
+    return _backend().dtype("float64") == "float64"
 
 
 def _backend() -> Backend:

@@ -26,7 +26,8 @@ _READERS_OF_X = {"compute_loss", "compute_metrics", "test_step", "train_step"}  
 
 def find_front(model: Any, x: Any) -> Front | None:
     """Return the front of a model for batches like x, or None if it needs none or cannot have one."""
-    is_needed = _has(model, _LOOKUPS + _ENCODINGS) or any(array.dtype == object for array in keras.tree.flatten(x))
+    has_strings = any(array is not None and array.dtype == object for array in keras.tree.flatten(x))
+    is_needed = has_strings or _has(model, _LOOKUPS + _ENCODINGS)
     is_graph = isinstance(model, (keras.Sequential, _private.Functional)) and _private.is_built_in(model.call)
     if not is_needed or not is_graph or not _READERS_OF_X.isdisjoint(own_methods(model, is_trained=True)):
         return None

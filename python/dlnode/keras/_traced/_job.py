@@ -12,7 +12,9 @@ from typing import Any
 import keras
 import numpy as np
 
-from dlnode._data._samples import Form, Samples, form_of
+from dlnode._data import _feeder
+from dlnode._data._encoding import Tensors
+from dlnode._data._samples import Form, InexactSamples, Samples, form_of, size_of
 from dlnode._graph._file import as_text, from_text
 from dlnode._graph._state import WEIGHT_ROLES
 from dlnode._json import Json
@@ -23,17 +25,16 @@ from dlnode.keras import _optimizer, _private, _variables
 from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
-from dlnode.keras._data._batches import Batch, rows
+from dlnode.keras._data._batches import Batch, in_float32, rows
 from dlnode.keras._data._source import SEVERAL_SHAPES, Source
 from dlnode.keras._traced import _check, _obstacles, _resuming
 from dlnode.keras._traced._batches import for_step
-from dlnode.keras._traced._capture import capture
+from dlnode.keras._traced._capture import capture, keeps_float64
 from dlnode.keras._traced._front import Front, find_front
+from dlnode.keras._traced._logs import Logs
 from dlnode.keras._traced._stored import initial_tensors, stored_tensors
 from dlnode.keras._variables import Tensor
 from dlnode.keras._versions import Rules
-
-MOST_FURTHER_SIZES = 256  # of the batches of a feed or their samples; a step is traced for each while the nodes train
 
 
 class Tracing(Converted):
@@ -51,26 +52,29 @@ class Tracing(Converted):
         with refusals.about(""):
             self.front = find_front(self.model, training.first.x)
         refusals.check()
+        self.keeps_float64 = keeps_float64() and not request.training.reading.is_inexact
         with refusals.about("the data"):
             self.example = self._for_step(_whole_batch(training), is_training=True)
             test = self._for_step(_whole_batch(self.validation), is_training=False) if self.validation else None
         refusals.check()
         self.examples = {"train": self.example} | ({"test": test} if test else {})
-        self.samples = Samples([batch.arrays for batch in self.examples.values()], self._has_several_shapes())
-        self._require_feeds()
+        has_one_shape = self._has_one_shape()
+        self.samples = Samples([batch.arrays for batch in (self.examples.values() if has_one_shape else [self.example])])
+        self._require_feeds(has_one_shape)
 
         sizes = [self.example.size], [test.size] if test else []
         self.captured = capture(self.model, self.example, *sizes, test, self._seed(), self.front)
         self.file = json.loads(self.captured.file)
         self.steps = {(step["kind"], step["batch_size"]): step for step in self.file["steps"]}  # of the job
-        self.further: dict[tuple[str, int, Form], bytes] = {}  # the programs that batches of the feed bring
-        self.log_shapes = {step["kind"]: _log_shapes(step) for step in self.file["steps"]}
-        self.job_scalars = self._job_scalars()
+        self.further: dict[tuple[str, Form], bytes] = {}  # the program that each form of a fed batch brings, if any
+        self.step_types: dict[Any, Any] = {}  # in which a step receives an array, by the type of that
+        self.step_logs = Logs(self.file["steps"])
+        self.job_scalars = self.step_logs.names
         self.checked_plan: Json = {}  # of the check's batch
         self.scalars = {
             prefix + key: prefix + key
             for kind, prefix in (("train", ""), ("test", "val_"))
-            for key, shape in self.log_shapes.get(kind, {}).items()
+            for key, shape in self.step_logs.shapes.get(kind, {}).items()
             if not shape
         }
 
@@ -93,17 +97,21 @@ class Tracing(Converted):
         if self.epochs.validation_freq != 1:
             raise NeedsFeed("some epochs lack a validation, which may change the state", is_validation=True)
 
-    def _has_several_shapes(self) -> bool:
+    def _has_one_shape(self) -> bool:
+        """Report whether all batches seem to be rows of the same shapes."""
         feeds = [source.fed for source in (self.training, self.validation) if source and source.fed]
-        return any(fed.has_several_shapes for fed in feeds) or bool(self.front and self.front.has_open_shapes)
+        if any(fed.has_several_shapes for fed in feeds) or self.front and self.front.has_open_shapes:
+            return False
+        examples = [batch.arrays for batch in self.examples.values()]
+        return all(map(Samples(examples).has_shapes_of, examples))
 
-    def _require_feeds(self) -> None:
+    def _require_feeds(self, has_one_shape: bool) -> None:
         """Raise NeedsFeed for stored data whose samples Python must prepare anew, or that need steps of their own."""
         custom = self.front.custom_call if self.front else None
         for source, is_validation in (self.training, False), (self.validation, True):
             if not source or source.fed:
                 continue
-            if self.samples.is_padded:
+            if not has_one_shape:
                 raise NeedsFeed(SEVERAL_SHAPES, is_validation)
             if custom or self.front and source.scale != 1:
                 raise NeedsFeed(f"Keras computes {custom or 'the first layers'} on each batch", is_validation)
@@ -155,6 +163,7 @@ class Tracing(Converted):
             for size in sorted(sizes, reverse=True):
                 with refusals.about(f"a batch of {size} samples"):
                     steps[kind, size] = self.step(kind, size)
+                    self.step_logs.add(steps[kind, size])
         refusals.check()
         self.steps = steps
 
@@ -165,21 +174,24 @@ class Tracing(Converted):
         blank = self.examples[kind].map(lambda array: np.broadcast_to(array[:1], (size, *array.shape[1:])))
         return dict(json.loads(self.captured.further(kind, blank))["steps"][0])
 
-    def _further_program(self, kind: str, batch: Batch) -> bytes:
+    def _further_program(self, kind: str, batch: Batch, tensors: list[Any]) -> bytes:
         """Return the program that a batch of the feed must bring, or nothing if the job has its step."""
-        form = form_of(batch.arrays)
-        if (kind, batch.size) in self.steps and form == form_of(self.examples[kind].arrays):
-            return b""
-        key = kind, batch.size, form
+        key = kind, form_of(tensors)
         if key not in self.further:
-            reason = f"each size and shape of a batch needs a traced step, and at most {MOST_FURTHER_SIZES} are added"
-            require(len(self.further) < MOST_FURTHER_SIZES, f"{reason}. Give the batches fewer sizes and lengths")
-            self.further[key] = as_text(self.captured.further(kind, batch))
+            own = self.steps.get((kind, size_of(tensors)))
+            shapes = [f"{tensor.dtype}[{','.join(map(str, tensor.shape))}]" for tensor in tensors]
+            if own and own["function"]["inputs"][len(self.file["state"]) :] == shapes:
+                self.further[key] = b""
+            else:
+                file = self.captured.further(kind, batch)
+                self.step_logs.add(json.loads(file)["steps"][0])
+                self.further[key] = as_text(file)
         return self.further[key]
 
     # The data
 
     def _for_step(self, batch: Batch, is_training: bool) -> Batch:
+        batch = batch if self.keeps_float64 else in_float32(batch)
         return for_step(batch, self.front, self.request.class_weight, is_training)
 
     def arrays(self, batch: Batch, scale: float = 1, is_training: bool = False) -> dict[str, Any]:
@@ -192,23 +204,32 @@ class Tracing(Converted):
         return self.samples.arrays(batch.arrays)
 
     def example_arrays(self, batch: Batch) -> dict[str, Any]:
-        return self.arrays(batch, is_training=True)
+        return self.samples.example(self._for_step(batch, is_training=True).arrays)
 
     def largest_batch(self, job: Json) -> int:
         """Each sample may need memory."""
         feeds = [source.fed for source in (self.training, self.validation) if source and source.fed]
         return self.probed_batch * (4 if any(fed.is_uneven for fed in feeds) else 1)
 
-    def for_feed(self, batch: Batch, is_training: bool) -> tuple[dict[str, Any], bytes]:
+    def for_feed(self, batch: Batch, is_training: bool) -> _feeder.Batch | Tensors:
         batch = self._for_step(batch, is_training)
-        return self._arrays(batch, 1), self._further_program("train" if is_training else "test", batch)
+        tensors = [np.array(array, self._step_type(array.dtype), order="C") for array in batch.arrays]
+        program = self._further_program("train" if is_training else "test", batch, tensors)
+        if isinstance(self.samples, InexactSamples):
+            return _feeder.Batch(self._arrays(batch, 1), program)
+        return Tensors(tensors, size_of(tensors), program, is_for_step=True)
+
+    def _step_type(self, dtype: Any) -> Any:
+        if dtype not in self.step_types:
+            self.step_types[dtype] = np.dtype(self.captured.tracer.dtype(np.empty(1, dtype)))
+        return self.step_types[dtype]
 
     def read(self, source: Source) -> Iterator[dict[str, Any]]:
         batches = source.read(math.ceil(CHUNK_VALUES / self.samples.size))
         return (self.arrays(batch, source.scale, source is self.training) for batch in batches)
 
     def column_names(self) -> list[list[str]]:
-        return [[name] for name in [*self.samples.names, *self.samples.targets]]
+        return [[name] for name in self.samples.names]
 
     # The state
 
@@ -244,19 +265,8 @@ class Tracing(Converted):
 
     # The logs
 
-    def _job_scalars(self) -> list[str]:
-        shapes = (self.log_shapes.get(kind, {}) for kind in ("train", "test"))
-        names = dict.fromkeys(name for logs in shapes for key, shape in logs.items() for name in _names(key, shape))
-        return sorted(names, key=lambda name: name != "loss")
-
     def logs(self, values: dict[str, float], is_validation: bool = False) -> dict[str, Any]:
-        logs = {}
-        for key, shape in sorted(self.log_shapes.get("test" if is_validation else "train", {}).items()):
-            names = _names(key, shape)
-            if all(name in values for name in names):
-                elements = [values[name] for name in names]
-                logs[key] = np.array(elements, "float32").reshape(shape) if shape else elements[0]
-        return logs
+        return self.step_logs.of("test" if is_validation else "train", values)
 
     def show_in_metrics(self, logs: dict[str, Any]) -> None:
         """Do nothing, since the variables of the metrics are loaded with the weights."""
@@ -265,7 +275,7 @@ class Tracing(Converted):
 
     def model_job(self, **paths: str) -> Json:
         scaling = {"scale": self.training.scale} if self.training.scale != 1 else {}
-        inputs = len(keras.tree.flatten(self.example.x))
+        inputs = len(Batch(self.example.x, None, None).arrays)
         arrays = {
             **paths,
             "inputs": [{"name": name, **(scaling if i < inputs else {})} for i, name in enumerate(self.samples.names)],
@@ -323,7 +333,13 @@ class Tracing(Converted):
         """Take the steps and the columns of the stored job. The first batches of fed data may have other sizes now."""
         job = _job_file.read(run.path / "job.yaml")
         self.steps = {(step["kind"], step["batch_size"]): step for step in from_text(job["program"]["steps"])["steps"]}
-        self.samples.targets = [target["name"] for target in job["data"]["arrays"].get("targets", ())]
+        if not run.has_exact_batches:
+            arrays = job["data"]["arrays"]
+            files = {part["name"]: run.path / arrays["path"] / f"{part['name']}.npy" for part in arrays["inputs"]}
+            widths = {name: np.load(path, mmap_mode="r").shape[1] for name, path in files.items()}
+            first = next(step for (kind, _), step in self.steps.items() if kind == "train")
+            values = sum(_sample_size(shape) for shape in first["function"]["inputs"][len(self.file["state"]) :])
+            self.samples = InexactSamples(widths, [part["name"] for part in arrays.get("targets", ())], values)
 
 
 def _whole_batch(source: Source) -> Batch:
@@ -338,14 +354,6 @@ def _whole_batch(source: Source) -> Batch:
     return batch._replace(x=keras.tree.map_structure(lambda array: np.float32(array / source.scale), batch.x))
 
 
-def _log_shapes(step: Json) -> dict[str, tuple[int, ...]]:
-    """Return the shape of each log, given a step in the JSON form."""
-    function = step["function"]
-    shapes = function["inputs"] + [shape for op in function["ops"] for shape in op["results"]]
-    outputs = function["outputs"][len(function["outputs"]) - len(step["logs"]) :]
-    return {key: tuple(json.loads(shapes[i][shapes[i].index("[") :])) for key, i in zip(step["logs"], outputs)}
-
-
-def _names(key: str, shape: tuple[int, ...]) -> list[str]:
-    """Return the job's names for the elements of a log."""
-    return [f"{key}[{index}]" for index in range(math.prod(shape))] if shape else [key]
+def _sample_size(shape: str) -> int:
+    """Return the number of values in a sample of a batch tensor, given its shape in the JSON form."""
+    return int(math.prod(json.loads(shape[shape.index("[") :])[1:]))

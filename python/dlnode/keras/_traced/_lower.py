@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 import keras
 
+from dlnode._data._samples import size_of
 from dlnode._graph._file import FileStep
 from dlnode._graph._functions import UNSUPPORTED, Function, Op, Value
 from dlnode._graph._loops import bound_loops
@@ -134,7 +135,7 @@ def connect(lowered: Lowered, state: State, key: Held, constants: Mapping[bytes,
     ops = [_reading(op, replaced) for op in function.ops if op.results[0] not in replaced]
     outputs = [replaced.get(output, output) for output in [*outputs, *function.outputs[count:-1]]]
     connected = Function([*inputs, *function.inputs[count:-1]], ops, outputs)
-    return FileStep(lowered.step.kind, lowered.step.tensors[0].shape[0], lowered.trace.logs, connected)
+    return FileStep(lowered.step.kind, size_of(lowered.step.tensors), lowered.trace.logs, connected)
 
 
 def _reading(op: Op, replaced: dict[Value, Value]) -> Op:
