@@ -55,7 +55,7 @@ func anyJob(t *rapid.T) *Job {
 	if rapid.Bool().Draw(t, "stopped") {
 		j.EarlyStopping = &EarlyStopping{"loss", rapid.IntRange(0, 9).Draw(t, "patience"), positive(t), "max", rapid.Bool().Draw(t, "restore"), 0, nil}
 	}
-	j.Checkpoint = Checkpoint{rapid.StringN(1, 20, -1).Draw(t, "dir"), 7, 6, 8, 9, false, false}
+	j.Checkpoint = Checkpoint{rapid.StringN(1, 20, -1).Draw(t, "dir"), 7, 6, 8, 9, false, false, false}
 	j.MinNodes = rapid.IntRange(1, 100).Draw(t, "min_nodes")
 	return j
 }
@@ -119,7 +119,7 @@ func TestRunningFieldsAreNotCanonical(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := anyJob(t)
 		b := *a
-		b.Running = Running{Checkpoint: Checkpoint{"elsewhere", 1, 1, 1, 1, false, false}, MinNodes: 99}
+		b.Running = Running{Checkpoint: Checkpoint{"elsewhere", 1, 1, 1, 1, false, false, false}, MinNodes: 99}
 		if f, ok := a.Data.(*files_); ok {
 			b.Data = &files_{Path: "elsewhere", Classes: f.Classes}
 		}

@@ -367,6 +367,9 @@ type Checkpoint struct {
 	// `dlnode launch --events`. A line `epoch_state` names a checkpoint, which that program renames and then deletes.
 	// Training waits at the end of an epoch while two earlier states remain.
 	EpochStates bool `yaml:"epoch_states,omitempty"`
+	// Whether the history in such a state has only the epochs that end with it, so that a late state is no larger than
+	// an early one. The reader keeps the earlier epochs, and no run resumes from such a state.
+	ShortHistory bool `yaml:"short_history,omitempty"`
 }
 
 const (

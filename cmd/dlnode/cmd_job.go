@@ -19,7 +19,8 @@ import (
 
 func newJobCommand(m *Main) *cobra.Command {
 	return group("job", "Show, plan or evaluate a job without training it",
-		newJobShowCommand(m), newJobPlanCommand(m), newJobEvalCommand(m), newJobProbeCommand(m))
+		newJobShowCommand(m), newJobPlanCommand(m), newJobEvalCommand(m), newJobProbeCommand(m),
+		newJobStatesCommand(m))
 }
 
 func newJobShowCommand(m *Main) *cobra.Command {

@@ -148,7 +148,7 @@ func (r *recompute) replay(ctx context.Context, b base, to uint64, note string) 
 	}
 	defer run.Close()
 	if r.task.HasFeed() {
-		step.SetFeed(run, r.keptBatches())
+		step.SetFeed(run, keptBatches(r.found.Store.Dir(), r.task))
 	}
 	p := &runlog.Replay{Log: r.log, Run: run, Checkpoints: map[uint64]func() [32]byte{}}
 	for _, e := range r.found.Entries {
@@ -165,9 +165,9 @@ func (r *recompute) replay(ctx context.Context, b base, to uint64, note string) 
 	return p, diff, dataError(ctx, err)
 }
 
-// keptBatches returns the batches that the run's feed still has.
-func (r *recompute) keptBatches() step.Feed {
-	store, layout := inbox.NewStore(r.found.Store.Dir()), r.task.FeedLayout()
+// keptBatches returns the batches that the feed in a directory of checkpoints still has.
+func keptBatches(checkpoints string, t *step.Task) step.Feed {
+	store, layout := inbox.NewStore(checkpoints), t.FeedLayout()
 	return func(number uint64) (*batches.Batch, error) {
 		batch, err := store.Batch(number, layout)
 		if errors.Is(err, fs.ErrNotExist) {

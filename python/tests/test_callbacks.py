@@ -2,7 +2,6 @@ import keras
 import numpy as np
 import pytest
 from common import assert_same_training, fit, flat, hash_of, regression
-from dlnode.keras import DifferenceWarning
 from keras import callbacks
 
 
@@ -149,9 +148,11 @@ def test_the_plateau_leaves_the_rate_while_the_loss_falls():
     assert history.history["learning_rate"] == pytest.approx([0.01] * 4)
 
 
-def test_corrected_logs_that_the_plateau_cannot_follow():
-    with pytest.warns(DifferenceWarning, match=r"changed logs\['loss'\]"):
-        fit(*regression(), epochs=2, callbacks=[correcting("loss", [7, 8]), callbacks.ReduceLROnPlateau("loss")])
+def test_the_plateau_decides_on_corrected_logs():
+    def make():
+        return [correcting("loss", [7, 8, 9, 1]), callbacks.ReduceLROnPlateau("loss", factor=0.5, patience=1)]
+
+    assert float(compare(make, epochs=4)[0][1].model.optimizer.learning_rate.numpy()) == pytest.approx(0.0125)
 
 
 def test_a_scheduler_may_read_the_optimizer():

@@ -1,6 +1,7 @@
 """Callbacks that change something between epochs, and callbacks for batches."""
 
 import itertools
+import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -8,10 +9,11 @@ from typing import Any
 import keras
 import numpy as np
 import pytest
-from common import assert_same_training, fit, flat, floats, regression
-from dlnode._data._feeder import STOP_STEPS
+from common import assert_same_training, fit, flat, floats, hash_of, regression, stack
+from dlnode._data import _blocks
+from dlnode._run._states import States
 from dlnode.keras import TranslationError
-from keras import callbacks
+from keras import callbacks, layers
 
 
 def halve_rate(model: Any, arrays: dict[str, Any]) -> None:
@@ -149,7 +151,8 @@ class Trail(callbacks.Callback):
 
 
 @pytest.mark.parametrize("nodes", [None, 3])
-def test_callbacks_for_batches_get_the_logs_of_keras_in_order(nodes: int | None, capsys: Any) -> None:
+def test_callbacks_for_batches_get_the_logs_of_keras_in_order(nodes: int | None, monkeypatch: Any) -> None:
+    monkeypatch.delattr(States, "after")  # a logger causes no recomputation
     trails: list[Trail] = []
 
     def program() -> Any:
@@ -160,23 +163,116 @@ def test_callbacks_for_batches_get_the_logs_of_keras_in_order(nodes: int | None,
     assert_same_training(program, nodes=nodes)
     assert trails[0].calls == trails[1].calls
     np.testing.assert_allclose(trails[0].losses, trails[1].losses, rtol=1e-4)
-    assert "do not see its weights" in capsys.readouterr().err
 
 
 def endless() -> Iterator[Any]:
     return itertools.repeat((floats(4, 3), floats(4, 1)))
 
 
-@pytest.mark.parametrize(("data", "steps"), [(lambda: (endless(),), 6 + STOP_STEPS), (lambda: regression()[1:], 10)])
-def test_a_stop_at_a_batch_has_a_defined_step(data: Callable[[], Any], steps: int) -> None:
-    model = regression()[0]
+class Stop(callbacks.Callback):  # type: ignore[misc]
+    """Stops in a hook of the second epoch."""
 
-    def stop(batch: int, logs: Any) -> None:
-        model.stop_training |= batch == 5
+    def __init__(self, hook: str) -> None:
+        super().__init__()
+        self.hook = hook
 
-    history = fit(model, *data(), batch_size=4, epochs=3, callbacks=[callbacks.LambdaCallback(on_train_batch_end=stop)])
-    assert history.epoch == [0]
-    assert flat([model.optimizer.iterations]) == steps
+    def on_epoch_begin(self, epoch: int, logs: Any = None) -> None:
+        self.epoch = epoch
+        self.model.stop_training |= self.hook == "epoch" and epoch == 1
+
+    def on_train_batch_end(self, batch: int, logs: Any = None) -> None:
+        self.model.stop_training |= self.hook == "batch" and (self.epoch, batch) == (1, 5)
+
+
+@pytest.mark.parametrize(("hook", "is_fed"), [("batch", False), ("batch", True), ("epoch", False)])
+def test_a_stop_leaves_the_model_and_the_logs_of_its_step(hook: str, is_fed: bool) -> None:
+    def program() -> Any:
+        model, x, y = regression()
+        data = {"x": (batch for batch in endless()), "steps_per_epoch": 300} if is_fed else {"x": x, "y": y}
+        return model, data | {"batch_size": 4, "epochs": 3, "validation_data": (x, -y), "callbacks": [Stop(hook)]}
+
+    assert_same_training(program)
+
+
+def test_a_stop_at_the_start_needs_no_hook_for_batches() -> None:
+    model, x, y = regression()
+    stop = callbacks.LambdaCallback(on_train_begin=lambda _: setattr(model, "stop_training", True))
+    assert hash_of(fit(model, x, y, batch_size=4, epochs=3, callbacks=[stop]))
+    assert flat([model.optimizer.iterations]) == 1
+
+
+class Reader(callbacks.Callback):  # type: ignore[misc]
+    """Records the state around some batches, in each of the ways in which a hook can use it."""
+
+    def __init__(self, x: Any) -> None:
+        super().__init__()
+        self.x, self.seen = x, list[Any]()
+
+    def on_train_batch_begin(self, batch: int, logs: Any = None) -> None:
+        if batch % 3 == 0:
+            self.seen += list(flat(self.model.weights))
+
+    def on_train_batch_end(self, batch: int, logs: Any = None) -> None:
+        if batch % 3 == 0:
+            self.seen += list(self.model.predict_on_batch(self.x).ravel())
+        elif batch == 4:
+            self.seen += [*flat(self.model.optimizer.variables), float(self.model.get_metrics_result()["loss"])]
+
+
+@pytest.mark.parametrize(("optimizer", "is_fed"), [("adam", False), pytest.param("nadam", True, marks=pytest.mark.traced)])
+def test_a_hook_for_batches_reads_the_state_of_its_step(optimizer: str, is_fed: bool, monkeypatch: Any) -> None:
+    monkeypatch.setattr(_blocks, "_SAVE_BATCHES", 2)  # the feed deletes its blocks early
+    readers: list[Reader] = []
+
+    def program() -> Any:
+        model, x, y = regression(optimizer)
+        readers.append(Reader(x[:2]))
+        batches = ((x[at % 10 :: 10], y[at % 10 :: 10]) for at in itertools.count())
+        data = {"x": batches, "steps_per_epoch": 10} if is_fed else {"x": x, "y": y, "batch_size": 4}
+        return model, data | {"epochs": 3, "callbacks": readers[-1:]}
+
+    assert_same_training(program)
+    np.testing.assert_allclose(readers[0].seen, readers[1].seen, rtol=1e-3, atol=1e-5)
+
+
+def test_a_resumed_run_saves_the_weights_of_a_batch_beside_large_frozen_ones(tmp_path: Path) -> None:
+    def train(name: str) -> None:
+        keras.utils.set_random_seed(1)
+        model = stack((1100,), layers.Dense(1000, trainable=False), layers.Dense(1), optimizer="sgd")
+        saver = callbacks.ModelCheckpoint(tmp_path / f"{name}.weights.h5", save_weights_only=True, save_freq=3)
+        fit(model, batches(), steps_per_epoch=8, callbacks=[saver], dir=tmp_path / name)
+        model.load_weights(saver.filepath)
+        saved.append(flat(model.trainable_weights))
+
+    def batches() -> Iterator[Any]:
+        yield from itertools.repeat((floats(2, 1100) / 30, floats(2, 1)), counts.pop())
+        raise KeyError
+
+    saved: list[Any] = []
+    counts = [9, 9, 3]
+    with pytest.raises(KeyError):
+        train("resumed")
+    train("resumed")
+    train("whole")
+    assert np.array_equal(*saved)
+
+
+@pytest.mark.traced
+def test_a_validation_uses_the_weights_that_a_hook_has_swapped_in() -> None:
+    def program() -> Any:
+        model, x, y = regression(keras.optimizers.SGD(0.1, use_ema=True, ema_momentum=0.9))
+        return model, {"x": x, "y": y, "epochs": 3, "validation_data": (x, y), "callbacks": [callbacks.SwapEMAWeights()]}
+
+    assert_same_training(program)
+
+
+def test_the_state_of_an_epoch_has_only_that_epoch(tmp_path: Path) -> None:
+    def read(epoch: int, logs: Any) -> None:
+        meta = tmp_path / f"fit-1/checkpoints/epoch-states/epoch-{epoch + 1}/meta.json"
+        assert [entry["epoch"] for entry in json.loads(meta.read_bytes())["history"]] == [epoch + 1]
+
+    hooks = [callbacks.LambdaCallback(on_epoch_end=read)]
+    assert fit(*regression(), epochs=3, callbacks=hooks, dir=tmp_path).epoch == [0, 1, 2]
 
 
 def test_a_change_for_the_first_batch_is_refused() -> None:

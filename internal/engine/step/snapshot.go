@@ -9,11 +9,34 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/nn"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // Snapshot returns what a checkpoint of the state holds. It shares the vectors with the state.
-func Snapshot(t *Task, s *State) *checkpoint.Snapshot {
-	b, err := json.Marshal(storedMeta{s.Meta, t.DataUse()})
+func Snapshot(t *Task, s *State) *checkpoint.Snapshot { return snapshot(t, s, s.Meta) }
+
+// EpochSnapshot is like Snapshot for the state at the end of an epoch, but follows checkpoint.short_history.
+func EpochSnapshot(t *Task, s *State) *checkpoint.Snapshot {
+	meta := s.Meta
+	if t.Job.Checkpoint.ShortHistory {
+		meta.History = s.History[len(s.History)-1-len(EpochsWithin(s.History)):]
+	}
+	return snapshot(t, s, meta)
+}
+
+// SetHistory replaces the history in a snapshot, so that a run can continue from a result of EpochSnapshot.
+func SetHistory(snap *checkpoint.Snapshot, history []report.Epoch) (err error) {
+	var meta storedMeta
+	if err := json.Unmarshal(snap.Meta, &meta); err != nil {
+		return fmt.Errorf("meta.json: %w", err)
+	}
+	meta.History = history
+	snap.Meta, err = json.Marshal(meta)
+	return err
+}
+
+func snapshot(t *Task, s *State, meta Meta) *checkpoint.Snapshot {
+	b, err := json.Marshal(storedMeta{meta, t.DataUse()})
 	if err != nil {
 		panic(fmt.Sprintf("step: the state cannot be encoded: %v", err))
 	}

@@ -221,6 +221,20 @@ func (r *Solo) Compute(ctx context.Context) (Recomputed, error) {
 	return got, nil
 }
 
+// StateAfter advances a Solo to the end of a step. The snapshot is valid until the Solo advances again.
+func StateAfter(ctx context.Context, r *Solo, step uint64) (*checkpoint.Snapshot, error) {
+	for r.Step() < step && !r.Done() {
+		if err := r.next(ctx); err != nil {
+			return nil, err
+		}
+		r.Commit()
+	}
+	if r.Step() != step {
+		return nil, fmt.Errorf("the run has no such state after that of step %d", r.Step())
+	}
+	return Snapshot(r.task, r.state), nil
+}
+
 // next makes attempts at the next state change until one succeeds.
 func (r *Solo) next(ctx context.Context) error {
 	a := NextAttempt(r.task, r.state)

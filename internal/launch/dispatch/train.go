@@ -108,7 +108,7 @@ func (c *client) train(ctx context.Context, l *local, node runner.Request) (resu
 	}
 	p.feed, p.settings.BatchLogs = l.feed, node.Job.BatchLogs
 	if node.Job.Checkpoint.EpochStates {
-		p.settings.EpochStates = true
+		p.settings.EpochStates, p.settings.ShortHistory = true, node.Job.Checkpoint.ShortHistory
 		if p.outbox, err = outbox.Open(l.checkpoints, l.task.Trajectory, c.out.Line); err != nil {
 			return result, fmt.Errorf("the states of the epochs: %w", err)
 		}

@@ -21,8 +21,9 @@ type Settings struct {
 	AllReduce allreduce.Algorithm `json:"AllReduce,omitempty"` // by its number, which frames have too
 
 	// EpochStates is that of job.Checkpoint. An invitation lacks it, since dlnode join has no reader.
-	EpochStates bool `json:"EpochStates,omitempty"`
-	BatchLogs   bool `json:"BatchLogs,omitempty"` // likewise that of job.Running
+	EpochStates  bool `json:"EpochStates,omitempty"`
+	ShortHistory bool `json:"ShortHistory,omitempty"` // likewise
+	BatchLogs    bool `json:"BatchLogs,omitempty"`    // likewise that of job.Running
 }
 
 // SettingsOf returns the options that a client sends to its machines.

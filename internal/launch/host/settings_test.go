@@ -11,8 +11,8 @@ import (
 func TestEverySettingReachesTheNode(t *testing.T) {
 	apply := func(s Settings) runner.Options { return s.applyTo(runner.Options{}) }
 	others := []string{
-		"Workers",                  // of a search
-		"EpochStates", "BatchLogs", // of the job
+		"Workers",                                  // of a search
+		"EpochStates", "ShortHistory", "BatchLogs", // of the job
 	}
 	fields.CheckCopied(t, apply, others...)
 	fields.CheckCopied(t, func(s Settings) Settings { return SettingsOf(apply(s)) }, others...)

@@ -64,6 +64,7 @@ func (training) run(ctx context.Context, k *keeper, o *Orders, last State) (Phas
 		return Failed, err
 	}
 	job.Checkpoint.EpochStates, job.BatchLogs = o.EpochStates, o.BatchLogs
+	job.Checkpoint.ShortHistory = o.ShortHistory
 	n := o.applyTo(k.Node)
 	n.Mode = runner.Supervised
 	n.Name, n.Named = o.Node, true

@@ -45,7 +45,7 @@ func (n *Node) offersEpoch() bool {
 // offerEpoch offers the state, and pauses the commit that would change it.
 func (n *Node) offerEpoch(c pausedCommit) {
 	n.gen.offer = &epochOffer{pausedCommit: c}
-	n.emit(OfferEpoch{n.gen.name, step.Snapshot(n.task, n.state)})
+	n.emit(OfferEpoch{n.gen.name, step.EpochSnapshot(n.task, n.state)})
 }
 
 // offers reports whether this generation, which may be nil, is that of a view and has a pending offer.

@@ -139,17 +139,20 @@ class Writer:
         self.saves += saves
         return True
 
-    def is_full(self) -> bool:
-        """Report whether the next batch has to wait for a checkpoint. It deletes the blocks that one covers."""
+    def is_full(self, needed: float) -> bool:
+        """Report whether the next batch has to wait for a checkpoint.
+
+        It deletes the blocks that one covers, as far as they precede the batch `needed`.
+        """
         if self.saves and time.monotonic() - self.released_at > _RELEASE_SECONDS:
-            self._release()
+            self._release(needed)
         return len(self.saves) >= _MOST_SAVES
 
-    def _release(self) -> None:
+    def _release(self, needed: float) -> None:
         """Delete the blocks up to a checkpoint that a batch has asked for. No rollback returns to an earlier state."""
         self.released_at = time.monotonic()
         _, meta = next(_checkpoints.newest_first(self.run), (self.run, dict[str, Any]()))
-        while self.saves and self.saves[0] <= meta.get("feed", {}).get("batches", 0):
+        while self.saves and self.saves[0] <= min(needed, meta.get("feed", {}).get("batches", 0)):
             end = self.saves.popleft()
             while self.blocks and self.blocks[0] < end:
                 with contextlib.suppress(FileNotFoundError, PermissionError):  # on Windows, it may still be open

@@ -23,7 +23,7 @@ from dlnode._messages import say
 from dlnode._refusals import TranslationError, require
 from dlnode._run._workspace import Run, replace_file
 
-STOP_STEPS = 100  # from the batch whose callback stops training to the last batch
+_LEAD_STEPS = 100  # by which the feed may be ahead of the callbacks for batches
 
 
 class Batch(NamedTuple):
@@ -77,7 +77,7 @@ class Feeder:
         # The follower of the run sets these.
         self.open_epoch = 0  # the latest epoch that may be read
         self.last_step: int | None = None  # the number of steps that may be written, if it is limited
-        self.stop_step: int | None = None  # the number of steps after which the running epoch ends early
+        self.needed_batch = math.inf  # the first one that stays in the feed, even if a checkpoint covers it
 
         self.error: Exception | None = None  # with which a source has failed
         self.is_exhausted = False  # whether the training data has ended for good
@@ -104,7 +104,7 @@ class Feeder:
         """Read the next batch, if that is allowed now. Report whether it was."""
         assert self.writer, "the feed is open"
         began, programs = time.monotonic(), len(self.programs)
-        has_read = not self.writer.is_full() and next(self.items, False)
+        has_read = not self.writer.is_full(self.needed_batch) and next(self.items, False)
         if len(self.programs) > programs:
             self.tracing_seconds += time.monotonic() - began
         elif has_read:
@@ -114,8 +114,8 @@ class Feeder:
         return has_read
 
     def allow_steps_after(self, shown: int) -> None:
-        """Keep the feed so close to the batches that callbacks have seen that their stop has a defined step."""
-        self.last_step = max(self.last_step or 0, shown + STOP_STEPS)
+        """Keep the feed close to the batches that callbacks have seen, so that little is read after their stop."""
+        self.last_step = max(self.last_step or 0, shown + _LEAD_STEPS)
 
     def has_run_dry(self, steps: int, epochs: int) -> bool:
         """Report whether the data has ended or failed, and so many steps and whole epochs are all that it had."""
@@ -205,8 +205,6 @@ class Feeder:
                 if held and index > skipped:
                     while not validates and self.last_step is not None and writer.position.steps >= self.last_step:
                         yield False
-                    if not validates and writer.position.steps + 1 >= (self.stop_step or math.inf):
-                        break
                     write(held)
                 held = batch
                 yield True

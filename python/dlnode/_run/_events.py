@@ -74,7 +74,7 @@ class Events:
         cache: Path | None = None,
         client: str = "python",
     ) -> None:
-        self._run, self._is_remote, self._has_batch_logs = run, placement.is_remote, has_batch_logs
+        self._run, self._is_remote, self.has_batch_logs = run, placement.is_remote, has_batch_logs
         self._training = Training(run, placement, cache, client)
         self._states: collections.deque[Path] = collections.deque()  # that are held back
         self._epoch = self._version = 0  # the latest ones up to which the nodes have sent the logs of the batches
@@ -113,7 +113,7 @@ class Events:
 
     def _is_due(self, state: Path) -> bool:
         """Report whether the logs of all batches before the state of an epoch have arrived, or never will."""
-        if not self._has_batch_logs or self._has_ended or not state.exists():
+        if not self.has_batch_logs or self._has_ended or not state.exists():
             return True
         manifest = _checkpoints.manifest(state)
         return bool(self._epoch >= manifest["epoch"] or self._version >= manifest["transition"])

@@ -10,7 +10,6 @@ from dlnode._run._process import Placement
 from dlnode._run._workspace import Run
 from dlnode.keras._arguments import Epochs, Sizing
 from dlnode.keras._choice import Choice
-from dlnode.keras._objects import describe
 
 
 def say_short_epochs(epochs: Epochs) -> None:
@@ -35,9 +34,6 @@ def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing:
         return
     for name, reason in fed if verbose else ():
         say(f"Python reads {name} while the nodes train, because {reason}")
-    if late := request.callbacks.for_batches:
-        names = " and ".join(map(describe, late))
-        say(f"the batch hooks of {names} get the logs of each batch late, and do not see its weights")
     if placement.is_remote:
         stop = shlex.join(["dlnode", "stop", str(run.path)])
         fate = "wait for its callbacks" if request.callbacks.needs_weights else "keep training"

@@ -111,10 +111,17 @@ class Jobs:
             store_batch(directory / EXAMPLE, t.example_arrays(fed.example))
         _variables.save(directory / _job_file.WEIGHTS, t.start())
         job = t.starting_at(planned.job, step, _private.seed()) | {"batch_logs": t.callbacks.needs_batch_logs}
+        job["checkpoint"] = _checkpoint_section(t, has_kept_history=True)
         if t.callbacks.stops_in_python:
             job.pop("early_stopping", None)
         _job_file.write_job(directory / "job.yaml", job, t.origins)
         return self.workspace.add(directory, planned.key, step, t.version, _versions.converter())
+
+
+def _checkpoint_section(t: Converted, has_kept_history: bool) -> Json:
+    """The states may have a short history only if Python has got those of all earlier epochs."""
+    has_states = t.callbacks.needs_weights
+    return {"epoch_states": has_states} | ({"short_history": True} if has_states and has_kept_history else {})
 
 
 def _prepare(run: Run, t: Converted) -> None:
@@ -126,5 +133,5 @@ def _prepare(run: Run, t: Converted) -> None:
         say(f"taking the result of {run.path}, which had finished before the script was interrupted")
     else:
         say(f"resuming {run.path}; the model's new initial weights are ignored")
-        checkpoint = {"epoch_states": callbacks.needs_weights}
+        checkpoint = _checkpoint_section(t, _job_file.read(job).get("checkpoint", {}).get("short_history", False))
         _job_file.update(job, checkpoint=checkpoint, batch_logs=callbacks.needs_batch_logs)

@@ -320,6 +320,30 @@ def applied_optimizers(optimizer: Any) -> list[Any]:
     return list(getattr(optimizer, "_inner_optimizers", [optimizer]))
 
 
+def storage(variable: Any) -> tuple[Any, str]:
+    """Return the object and the attribute through which all uncompiled code reaches the values of a variable."""
+    if keras.backend.backend() != "tensorflow":
+        return variable, "_value"
+    return variable._value if isinstance(variable, keras.Variable) else variable, "_handle"
+
+
+def noting_compiled_calls(note: Callable[[Any], None]) -> contextlib.AbstractContextManager[None]:
+    """Within a block, call `note` with each variable of a tf.function that is about to run."""
+    if keras.backend.backend() != "tensorflow":  # other compiled functions take their variables as arguments
+        return contextlib.nullcontext()
+    from tensorflow.python.eager.polymorphic_function.concrete_function import ConcreteFunction
+
+    def noting(original: Any) -> Any:
+        def call(function: Any, *args: Any, **kwargs: Any) -> Any:
+            for variable in function.variables:
+                note(variable)
+            return original(function, *args, **kwargs)
+
+        return call
+
+    return wrapped(ConcreteFunction, "_call_flat", noting)
+
+
 def step_counter(optimizer: Any) -> Any:
     """Return the variable that counts the batches, also if the optimizer accumulates their gradients."""
     return getattr(optimizer, "inner_optimizer", optimizer)._iterations

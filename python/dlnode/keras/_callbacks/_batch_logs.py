@@ -1,4 +1,7 @@
-"""Gives the logs of each batch to the callbacks for batches. They get them in order, but after the step has ended."""
+"""Calls the hooks for batches. They get the logs of each batch in order, but after the nodes have passed its step.
+
+A hook that only takes the logs costs the nodes nothing. Once one uses a variable, the model gets the state of its step.
+"""
 
 from __future__ import annotations
 
@@ -8,56 +11,115 @@ from collections.abc import Callable
 from dlnode._json import Json
 from dlnode.keras import _optimizer
 from dlnode.keras._callbacks import _changes
+from dlnode.keras._callbacks._access import Tripwire
 from dlnode.keras._callbacks._hooks import REMEDY, Hooks
 from dlnode.keras._converted import Converted
 from dlnode.keras._objects import describe
 
 
-class BatchLogs:
-    """Epochs count from 1, as in the job."""
+class Stopped(Exception):  # noqa: N818
+    """A callback has stopped training within an epoch. `report` describes the part of the epoch that was trained."""
 
-    def __init__(self, t: Converted, hooks: Hooks, say: Callable[[str], None]) -> None:
-        self.t = t
+    def __init__(self, report: Json) -> None:
+        super().__init__()
+        self.report = report
+
+
+class BatchLogs:
+    """Epochs count from 1, and steps from the start of the run, as in the job.
+
+    `load` gives the model the state after a step.
+    """
+
+    def __init__(
+        self, t: Converted, first_step: int, hooks: Hooks, load: Callable[[int], None], say: Callable[[str], None]
+    ) -> None:
+        self.t, self.first_step, self.load = t, first_step, load  # first_step is the optimizer's at the start
         self.hooks, self.model, self.numbers, self.say = hooks, t.model, t.epochs.numbers, say
         self.callbacks = t.callbacks.for_batches
         self.queue: collections.deque[Json] = collections.deque()
         self.newest = 0  # the state version of the last log that was added
         self.shown: tuple[int, int] | None = None  # the epoch and the number of the last training batch that was shown
-        self.stop_batch: int | None = None  # the batch whose callback has stopped training
+        self.step = 0  # whose state the running hook has to see; no later hook needs an earlier one
+        self.loaded_step: int | None = None  # whose state the model has
+        self.tripwire = Tripwire(self.load_state)
 
     def add(self, logs: list[Json]) -> None:
-        """Queue the logs of a report. After a failure, the nodes may report a batch again."""
-        for log in logs if self.callbacks else ():
-            if log["transition"] > self.newest:
+        """Queue the logs of a report. After a failure, the nodes may report a batch again.
+
+        The first batch of an epoch is always needed, since a stop in `on_epoch_begin` takes effect after it.
+        """
+        for log in logs:
+            is_first = log["batch"] < self.model.steps_per_execution and not log.get("validation")
+            if (self.callbacks or is_first) and log["transition"] > self.newest:
                 self.newest = log["transition"]
                 self.queue.append(log)
 
-    def show_training(self, epoch: int, first_step: int, is_loaded: bool) -> None:
-        """Show the queued training batches of an epoch that has begun.
+    def show_training(self, epoch: int, before: int) -> None:
+        """Show the queued training batches of an epoch that has begun after so many steps. Raise Stopped for a stop.
 
-        Its last batch waits until the model `is_loaded` with the weights of the epoch, which are those of that batch.
-        first_step is the optimizer's step at the start of the epoch.
+        The end of its last batch waits for `show_last`.
         """
         optimizer = self.model.optimizer
-        before = _changes.scalars(optimizer)
-        while self.queue and (log := self.queue[0])["epoch"] <= epoch:
-            if log["epoch"] == epoch and (log.get("validation") or log.get("last") and not is_loaded):
-                break
-            self.queue.popleft()
-            if log["epoch"] == epoch:
-                _optimizer.set_iterations(optimizer, first_step + log["batch"] + 1)  # loggers read it
-                self._show(log, "train")
-        if is_loaded:  # a traced step may count otherwise
-            _optimizer.set_iterations(optimizer, before[_changes.OPTIMIZER])
-        elif _changes.scalars(optimizer)[_changes.RATE] != before[_changes.RATE]:
+        rate = _changes.scalars(optimizer)[_changes.RATE]
+        self.step = max(self.step, before)
+        with self.tripwire.watching():
+            while self.queue and (log := self.queue[0])["epoch"] <= epoch:
+                if log["epoch"] < epoch:
+                    self.queue.popleft()
+                    continue
+                if log.get("validation"):
+                    break
+                step = before + log["batch"] + 1
+                if self.hooks.open_batch != (self.numbers[epoch - 1], log["batch"]):
+                    self.hooks.open_batch = self.numbers[epoch - 1], log["batch"]
+                    self._note(epoch, log["batch"])
+                    self._move_to(self.step if self.t.has_rounds else step - 1)
+                    self._begin(log, "train")
+                if log.get("last"):
+                    self.step = step
+                    break
+                self.queue.popleft()
+                self._move_to(step)
+                if self._end(log, "train") and self.model.stop_training:
+                    self.hooks.is_stopped = True
+                    raise Stopped({"epoch": epoch, "step": step, "train": log["values"], "learning_rate": rate})
+        if _changes.scalars(optimizer)[_changes.RATE] != rate:
             raise self._error({_changes.RATE})
 
+    def _move_to(self, step: int) -> None:
+        self.step = step
+        if step != self.loaded_step and self.callbacks:
+            _optimizer.set_iterations(self.model.optimizer, self.first_step + step)  # loggers read it
+            if not self.tripwire.is_armed:
+                self.tripwire.arm([*self.hooks.watch.variables(), *self.model.metrics_variables])
+
+    def load_state(self) -> None:
+        """Give the model the state of the present step, unless it has that."""
+        if self.loaded_step != self.step:
+            self.require_unchanged()
+            self.load(self.step)
+            self.loaded_step = self.step
+
+    def show_last(self, epoch: int) -> None:
+        """Show the end of an epoch's last batch, once the model has the state of the epoch."""
+        if self.queue and self.queue[0]["epoch"] == epoch and not self.queue[0].get("validation"):
+            self._end(self.queue.popleft(), "train")
+            self.hooks.is_stopped |= self.model.stop_training
+
     def show_validation(self, epoch: int) -> None:
+        for log in self.take_validation(epoch):
+            self._begin(log, "test")
+            self._end(log, "test")
+
+    def take_validation(self, epoch: int) -> list[Json]:
+        logs = []
         while self.queue and self.queue[0]["epoch"] == epoch:
-            self._show(self.queue.popleft(), "test")
+            logs.append(self.queue.popleft())
+        return logs
 
     def require_unchanged(self) -> None:
-        """Raise an error if a callback has changed the model since the epoch began."""
+        """Raise an error if a callback has changed the model since it has got its last state."""
         if self.callbacks and (changes := self.hooks.watch.model_changes()):
             raise self._error(changes)
 
@@ -65,23 +127,21 @@ class BatchLogs:
         names, what = " or ".join(map(describe, self.callbacks)), " and ".join(sorted(changes))
         return RuntimeError(f"the callback {names} has changed {what} for a batch, but {REMEDY}")
 
-    def _show(self, log: Json, phase: str) -> None:
-        epoch, batch, together = log["epoch"], log["batch"], self.model.steps_per_execution
-        is_training = phase == "train"
-        if is_training:
-            self._note(epoch, batch)
-        has_begun = is_training and self.hooks.open_batch == (self.numbers[epoch - 1], batch)
-        if batch % together == 0 and not has_begun:
+    def _begin(self, log: Json, phase: str) -> None:
+        if log["batch"] % self.model.steps_per_execution == 0:
             for callback in self.callbacks:
-                getattr(callback, f"on_{phase}_batch_begin")(batch, {})
-        if (batch + 1) % together == 0 or log.get("last"):
-            values = dict(zip(self.t.job_scalars, map(float, log["values"])))
-            logs = self.t.logs(values, is_validation=not is_training)
-            for callback in self.callbacks:
-                getattr(callback, f"on_{phase}_batch_end")(batch, logs)
-        if self.model.stop_training and not self.hooks.is_stopped:
-            self.hooks.is_stopped = True
-            self.stop_batch = batch if is_training and not log.get("last") else None
+                getattr(callback, f"on_{phase}_batch_begin")(log["batch"], {})
+
+    def _end(self, log: Json, phase: str) -> bool:
+        """Report whether Keras calls the hooks for the end of this batch."""
+        if (log["batch"] + 1) % self.model.steps_per_execution and not log.get("last"):
+            return False
+        values = dict(zip(self.t.job_scalars, map(float, log["values"])))
+        logs = self.t.logs(values, is_validation=phase == "test")
+        self.t.show_in_metrics(logs)
+        for callback in self.callbacks:
+            getattr(callback, f"on_{phase}_batch_end")(log["batch"], logs)
+        return True
 
     def _note(self, epoch: int, batch: int) -> None:
         """Say if batches are missing. A round of local steps has logs only for its last batch, which is no loss."""

@@ -40,7 +40,7 @@ class Watch:
 
     def remember_model(self) -> None:
         if self.is_on:
-            self.values = {id(v): (v.value, np.array(keras.ops.convert_to_numpy(v))) for v in self._variables()}
+            self.values = {id(v): (v.value, np.array(keras.ops.convert_to_numpy(v))) for v in self.variables()}
             self.settings = self._settings()
 
     def assign(self, variable: Any, array: Any) -> None:
@@ -75,7 +75,8 @@ class Watch:
         now = np.asarray(keras.ops.convert_to_numpy(variable))
         return not np.array_equal(now, array) and not np.array_equal(now, array, equal_nan=True)
 
-    def _variables(self) -> list[Any]:
+    def variables(self) -> list[Any]:
+        """Return the variables of the model and of its step, without the optimizer's rate and step."""
         return [*self.model.weights, *self._optimizer_state(), *self.request.other_variables]
 
     def _optimizer_state(self) -> list[Any]:

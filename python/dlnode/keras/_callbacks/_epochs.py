@@ -18,16 +18,16 @@ import numpy as np
 from dlnode._json import Json
 from dlnode._refusals import warn
 from dlnode._run import _checkpoints
+from dlnode._run._history import History
 from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _private
-from dlnode.keras._callbacks import _changes, _logs
+from dlnode.keras._callbacks import _changes, _logs, _validation
 from dlnode.keras._callbacks._batch_logs import BatchLogs
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._callbacks._progress import Progress
 from dlnode.keras._callbacks._roles import minimizes
 from dlnode.keras._callbacks._weights import Weights
 from dlnode.keras._converted import Converted
-from dlnode.keras._objects import describe
 
 _IMPURE_SCHEDULER = "the function of LearningRateScheduler has given another rate than it did before training"
 _UNREPEATED = (
@@ -37,19 +37,20 @@ _UNREPEATED = (
 
 
 class EpochCallbacks:
-    """Epochs count from 1, as in the job. `show_batches` shows the queued batches, and takes `is_loaded`."""
+    """Epochs count from 1, as in the job. `show_batches` shows the queued batches of the running epoch."""
 
     def __init__(
         self,
         t: Converted,
         run: Run,
+        history: History,
         hooks: Hooks,
         progress: Progress,
         batches: BatchLogs,
-        show_batches: Callable[[bool], None],
+        show_batches: Callable[[], None],
     ) -> None:
         self.t, self.run, self.hooks, self.progress = t, run, hooks, progress
-        self.batches, self.show_batches = batches, show_batches
+        self.history, self.batches, self.show_batches = history, batches, show_batches
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
         self.weights = Weights(t, run, hooks, progress.say)
         self.rates = t.epoch_rates(run.optimizer_step) if t.callbacks.scheduler else []
@@ -60,7 +61,6 @@ class EpochCallbacks:
         self.changes: set[str] = set()  # by callbacks, that this run cannot follow
         self.is_altered = False  # whether an observer has replaced the final weights
         self.is_resuming = False  # whether the callbacks have yet to reach the epoch in which the run is
-        self.has_warned = False  # of changed logs
 
     @property
     def begun(self) -> int:
@@ -73,7 +73,7 @@ class EpochCallbacks:
             return
         start: dict[str, Any] = {"history": [], "next": "update"}
         checkpoint, meta = next(_checkpoints.newest_first(self.run.path), (None, start))
-        history = self._epochs_of(meta)
+        history = self.history.of(meta)
         is_ending = meta["next"] == "evaluate" or meta.get("feed", {}).get("pauses") and not meta["epoch_samples"]
         history = history[:-1] if is_ending else history
         if len(history) != epoch - 1:
@@ -94,7 +94,8 @@ class EpochCallbacks:
         epoch = report["epoch"]
         if epoch > self.ended + 1:  # the run was resumed; if its checkpoint lacks these epochs, the result has them
             _, meta = next(_checkpoints.newest_first(self.run.path), (None, {"history": []}))
-            self._catch_up([e for e in self._epochs_of(meta)[: epoch - 1] if len(e["values"]) >= len(report["values"])])
+            earlier = map(self._as_report, self.history.of(meta)[: epoch - 1])
+            self._catch_up([entry for entry in earlier if len(entry["values"]) >= len(report["values"])])
         if epoch == self.ended + 1:
             self._end(report, is_observed=True)
         else:
@@ -103,7 +104,7 @@ class EpochCallbacks:
 
     def end_with_state(self, state: Path) -> None:
         """Show the callbacks the state at the end of an epoch, and collect their changes."""
-        history = self._epochs_of(_checkpoints.meta(state))
+        history = self.history.of(_checkpoints.meta(state))
         if len(history) <= self.ended:
             return
         first = len(history) - 1  # of the epochs that end in this round of local steps
@@ -115,13 +116,22 @@ class EpochCallbacks:
             self.begin(first + 1, is_observed=True)
             self.hooks.accept_changes()
         self.is_resuming = False
-        self.show_batches(False)
+        self.show_batches()
         self.batches.require_unchanged()
         self.weights.load(state)
+        self.batches.loaded_step = _checkpoints.manifest(state)["step"]
         for epoch in history[first:]:
             self.hooks.hashes[self.numbers[epoch["epoch"] - 1]] = _checkpoints.model_sha256(state)
-            self._end(epoch, is_observed=True)
+            self._end(self._as_report(epoch), is_observed=True)
             self.weights.keep_if_best(state, epoch["epoch"])
+        self._collect_changes()
+
+    def end_early(self, state: Path, report: Json) -> None:
+        """End the epoch in which a callback has stopped training. The model has the state of that step."""
+        self.hooks.hashes[self.numbers[report["epoch"] - 1]] = _checkpoints.model_sha256(state)
+        self.batches.queue.clear()
+        self._end(self._as_report(report), is_observed=True, is_cut=True)
+        self.weights.keep_if_best(state, report["epoch"])
         self._collect_changes()
 
     def _collect_changes(self) -> None:
@@ -139,19 +149,16 @@ class EpochCallbacks:
         self.hooks.accept_changes()
         self.end_with_state(self.run.path / result["checkpoint"])
 
-    def _epochs_of(self, meta: Json) -> list[Json]:
-        """Return the epochs of a checkpoint, in the form of reports."""
-        epochs: list[Json] = meta["history"] or []
+    def _as_report(self, entry: Json) -> Json:
+        """Return an epoch of a history in the form of a report."""
         names = self.t.job_scalars + [f"val_{name}" for name in self.t.job_scalars]
-        for epoch in epochs:
-            values = epoch["train"] + epoch.get("validation", [])
-            epoch["values"] = [{"name": name, "value": value} for name, value in zip(names, values)]
-        return epochs
+        values = entry["train"] + entry.get("validation", [])
+        return entry | {"values": [{"name": name, "value": value} for name, value in zip(names, values)]}
 
     def _catch_up(self, history: list[Json]) -> None:
         """Show the epochs of an earlier process, whose weights are gone, to the callbacks that read only logs."""
         for epoch in history[self.ended :]:
-            self._end(epoch, is_observed=False)
+            self._end(self._as_report(epoch), is_observed=False)
             for saver in self.callbacks.observers:  # a worse model must not replace the best one
                 if isinstance(saver, keras.callbacks.ModelCheckpoint) and saver.monitor in self.logs:
                     path = _private.checkpoint_path(saver, self.numbers[self.ended - 1], self.logs)
@@ -178,7 +185,8 @@ class EpochCallbacks:
             _optimizer.set_iterations(self.model.optimizer, step)  # a scheduler may read it
         self.hooks.begin_epoch(self.numbers[epoch - 1], is_observed)
 
-    def _end(self, report: Json, is_observed: bool) -> None:
+    def _end(self, report: Json, is_observed: bool, is_cut: bool = False) -> None:
+        """An epoch `is_cut` if a callback has stopped it before its last batch."""
         epoch, listeners, optimizer = report["epoch"], self.hooks.listening(is_observed), self.model.optimizer
         self.begin(epoch, is_observed)
         self.progress.record(epoch, report["step"])
@@ -190,16 +198,15 @@ class EpochCallbacks:
                 raise RuntimeError(_IMPURE_SCHEDULER)
         if is_observed and self.batches.queue:
             with self.hooks.noting_scalars():  # a change for the last batch is one between two epochs
-                self.show_batches(True)
+                self.batches.show_last(epoch)
         self.logs, validated = self._logs(report), self._validation_logs(report)
-        self.t.show_in_metrics(validated or self.logs)  # as in Keras, validation resets the metrics
-        if validated:
-            self.hooks.call(listeners, "on_test_begin", {})
-            with self.hooks.noting_scalars():
-                self.batches.show_validation(epoch)
-            self.hooks.call(listeners, "on_test_end", validated)
+        given = dict(self.logs)
+        if validated or is_cut and self.t.request.validation and self.t.epochs.validates(self.numbers[epoch - 1]):
+            self._validate(listeners, epoch, validated, is_observed)
+        else:
+            self.t.show_in_metrics(self.logs)
         self.model.stop_training = self.hooks.is_stopped
-        self._call_epoch_end(listeners, epoch, is_observed)
+        self._call_epoch_end(listeners, epoch, given, is_observed)
         self.ended = epoch
         if is_observed:
             self.progress.end(epoch, self.logs)
@@ -207,11 +214,26 @@ class EpochCallbacks:
                 self.begin(epoch + 1, is_observed)
                 self.progress.begin(epoch + 1)
 
-    def _call_epoch_end(self, listeners: list[Any], epoch: int, is_observed: bool) -> None:
-        """Pass the logs from one callback to the next. Each may change them."""
+    def _validate(self, listeners: list[Any], epoch: int, logs: Json, is_observed: bool) -> None:
+        """Call the hooks of a validation. Keras repeats it if the nodes' `logs` are not those of the present model."""
+        self.hooks.call(listeners, "on_test_begin", {})
+        watch, may_differ = self.hooks.watch, is_observed and self.callbacks.may_change_validation
+        with self.hooks.noting_scalars():
+            if not logs or may_differ and (watch.model_changes() or "validation_data" in watch.data_changes()):
+                self.batches.take_validation(epoch)
+                logs = _validation.validate(self.t.request)
+                self.logs |= {f"val_{key}": log for key, log in logs.items()}
+            else:
+                self.batches.show_validation(epoch)
+                self.t.show_in_metrics(logs)  # as in Keras, validation resets the metrics
+                if is_observed and self.callbacks.reads_validation_batches:
+                    self.batches.require_unchanged()
+        self.hooks.call(listeners, "on_test_end", logs)
+
+    def _call_epoch_end(self, listeners: list[Any], epoch: int, given: Json, is_observed: bool) -> None:
+        """Pass the logs from one callback to the next. Each may change them. The nodes have reported `given`."""
         stopping, stops_in_python = self.callbacks.stopping, self.callbacks.stops_in_python
-        given, at_stopping = dict(self.logs), {}
-        self.original_logs = given
+        self.original_logs, at_stopping = dict(self.logs), {}
         if not is_observed:
             self.logs |= self.amendments.of(epoch, is_for_stopping=False)
         for callback in listeners:
@@ -220,8 +242,8 @@ class EpochCallbacks:
                 logs = logs | given | self.amendments.of(epoch, is_for_stopping=True)
             if callback is stopping:
                 at_stopping = dict(logs)
-            if callback is self.callbacks.plateau or callback is stopping and not stops_in_python:
-                self._warn_if_changed(callback, given, logs)
+            if callback is self.callbacks.plateau and is_observed and _differs(callback.monitor, given, logs):
+                self.hooks.set_scalars.add(_changes.RATE)  # so that it decides in Python, in the next run
             self.hooks.call([callback], "on_epoch_end", self.numbers[epoch - 1], logs)
             if callback is stopping and stops_in_python and is_observed:
                 self.hooks.is_stopped |= self.model.stop_training
@@ -231,17 +253,10 @@ class EpochCallbacks:
         elif not is_observed and (rate := self.amendments.rate_after(epoch)) is not None:
             self.model.optimizer.learning_rate = rate
 
-    def _warn_if_changed(self, callback: Any, given: Json, logs: Json) -> None:
-        """Warn once if a callback that the job imitates gets another value than the job has."""
-        key = callback.monitor
-        if key in given and not self.has_warned and not np.isclose(logs.get(key, np.inf), given[key], equal_nan=True):
-            self.has_warned = True
-            warn(f"a callback has changed logs[{key!r}], but dlnode's {describe(callback)} uses the original value")
-
     def finish(self, result: Json) -> None:
         """Give the model the result of the run, and end the training for the callbacks."""
         checkpoint, hooks = self.run.path / result["checkpoint"], self.hooks
-        self._catch_up(self._epochs_of(_checkpoints.meta(checkpoint)))
+        self._catch_up(self.history.of(_checkpoints.meta(checkpoint)) + result.get("cut", []))
         self.weights.recover_best(checkpoint, self.ended)
         if not self.is_altered:
             self.weights.load(checkpoint)
@@ -256,3 +271,7 @@ class EpochCallbacks:
                 hooks.watch.remember_model()
         is_altered = not self.is_altered and hooks.watch.values and _changes.WEIGHTS in hooks.watch.model_changes()
         self.callbacks.history.model_sha256 = None if is_altered else sha256
+
+
+def _differs(key: str, given: Json, logs: Json) -> bool:
+    return key in given and not np.array_equal(logs.get(key, np.inf), given[key], equal_nan=True)

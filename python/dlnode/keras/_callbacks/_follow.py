@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import shutil
 from pathlib import Path
 
 from dlnode._data import _blocks
-from dlnode._data._feeder import STOP_STEPS, Feeder
+from dlnode._data._feeder import Feeder
 from dlnode._data._pace import Pace
 from dlnode._json import Json
 from dlnode._refusals import warn
 from dlnode._run import _checkpoints, _events
 from dlnode._run._child import ProgramError
 from dlnode._run._events import Events
+from dlnode._run._history import History
 from dlnode._run._process import Placement
+from dlnode._run._states import States
 from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer
-from dlnode.keras._callbacks._batch_logs import BatchLogs
+from dlnode.keras._callbacks._batch_logs import BatchLogs, Stopped
 from dlnode.keras._callbacks._epochs import EpochCallbacks
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._callbacks._progress import Progress
@@ -32,8 +35,10 @@ class Follower:
         self.t, self.run, self.placement, self.hooks = t, run, placement, hooks
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
         self.progress = Progress(t.epochs, hooks.verbose)
-        self.batches = BatchLogs(t, hooks, self.progress.say)
-        self.epochs = EpochCallbacks(t, run, hooks, self.progress, self.batches, self._show_batches)
+        self.history = History(run.path)
+        self.states = States(run.path, self.history)
+        self.batches = BatchLogs(t, run.optimizer_step, hooks, self._load_step, self.progress.say)
+        self.epochs = EpochCallbacks(t, run, self.history, hooks, self.progress, self.batches, self._show_batches)
         self.feeder = Feeder(feed_of(t, run), run) if t.request.fed_kinds else None
         self.pace = Pace(self.feeder, placement.is_remote) if self.feeder else None
 
@@ -47,7 +52,8 @@ class Follower:
         result = self.run.result or self._supervise(is_new)
         with self.run.completing(result):
             if is_taken and self.feeder:
-                self.feeder.skip(len(_checkpoints.meta(self.run.path / result["checkpoint"])["history"] or ()))
+                ended = _checkpoints.manifest(self.run.path / result["checkpoint"])["epoch"]
+                self.feeder.skip(ended + len(result.get("cut", ())))
             if not result.get("changes"):
                 self.epochs.finish(result)
             elif is_taken:
@@ -64,17 +70,23 @@ class Follower:
         if is_new:
             self.epochs.begin(1, is_observed=True)
             self.progress.begin(1)
+            self.batches.loaded_step = 0
         self.hooks.accept_changes()  # the run has begun with them, now or in an earlier process
         with contextlib.ExitStack() as stack:
+            stack.callback(self.states.close)
+            if self.callbacks.needs_batch_logs:
+                self.states.keep_checkpoint(math.inf)  # the nodes resume from it
             if self.feeder:
                 self.feeder.open()
                 stack.callback(self.feeder.close)
                 self._limit_steps(self.feeder.saved_steps)
-            has_batch_logs = bool(self.callbacks.for_batches)
-            events = Events(self.run.path, self.placement, has_batch_logs, client="keras")
+            events = Events(self.run.path, self.placement, self._awaits_batches(), client="keras")
             stack.callback(events.close)
             try:
-                return self._follow(events)
+                try:
+                    return self._follow(events)
+                except Stopped as stop:
+                    return self._end_early(stop.report, events)
             except BaseException as error:
                 if not self.callbacks.needs_weights:  # the model still has the weights of that step
                     _optimizer.set_iterations(self.model.optimizer, step)
@@ -129,31 +141,49 @@ class Follower:
             self.epochs.resume(report["epoch"])
         if not self.callbacks.needs_weights or report["epoch"] == self.epochs.begun:
             self.progress.update(report["epoch"], report["step"], self.epochs.training_logs(report))
+        if self.callbacks.for_batches:
+            self.states.keep_checkpoint(self.batches.step)
         if not (feeder := self.feeder):
             return
         if not self.callbacks.needs_weights:  # the job has decided to continue
             feeder.open_epoch = max(feeder.open_epoch, report["epoch"])
         if report.get("waiting") and not self.batches.queue:  # the logs of the last steps may have been lost
             self._limit_steps(report["step"])
+            self.batches.step = max(self.batches.step, report["step"])
         if self.pace and (text := self.pace.advice(report)):
             self.progress.say(text)
 
     def _epoch_state(self, state: Path, events: Events) -> Json | None:
         """Show an epoch to all callbacks, and let training continue. Return the run's result if they end it."""
+        self.history.keep(state)
         self.epochs.end_with_state(state)
-        is_ending = self.hooks.is_stopped or self.epochs.changes
-        if is_ending:  # until then, the state stays where a resumed fit would show it again
-            events.stop(self._show)
-        read = self.run.path / "last-epoch"
-        if read.exists():
-            shutil.rmtree(read)
-        state.rename(read)
+        if self.hooks.is_stopped or self.epochs.changes:
+            events.stop(self._show)  # until then, the state stays where a resumed fit would show it again
+            return self._result(state) | {"changes": sorted(self.epochs.changes)}
+        self.states.keep_epoch(state)
         self.epochs.weights.forget_earlier_best()
-        if not is_ending:
-            shutil.rmtree(read)
-            return None
-        sha256, changes = _checkpoints.model_sha256(read), sorted(self.epochs.changes)
-        return {"checkpoint": read.name, "model_sha256": sha256, "stopped": True, "changes": changes}
+        events.has_batch_logs = self._awaits_batches()
+        return None
+
+    def _end_early(self, report: Json, events: Events) -> Json:
+        """Return the result of a run that a callback has stopped within an epoch. The nodes' later steps are void."""
+        try:
+            events.stop(self._show)
+        except ProgramError as failure:  # of one of those steps
+            self.progress.say(str(failure))
+        self.batches.load_state()
+        state = self.states.after(report["step"])
+        self.epochs.end_early(state, report)
+        return self._result(state) | {"cut": [report]}
+
+    def _result(self, state: Path) -> Json:
+        """Keep the state with which callbacks have ended the run."""
+        kept = self.run.path / "last-epoch"
+        if kept.exists():
+            shutil.rmtree(kept)
+        state.rename(kept)
+        self.epochs.weights.forget_earlier_best()
+        return {"checkpoint": kept.name, "model_sha256": _checkpoints.model_sha256(kept), "stopped": True}
 
     def _load_saved(self, end: _events.End | None) -> None:
         if end and end.checkpoint:
@@ -169,6 +199,7 @@ class Follower:
         is_open_ended = not (self.callbacks.may_change or self.callbacks.stopping)
         latest = len(self.numbers) if is_open_ended else self.epochs.begun
         self.feeder.open_epoch = max(self.feeder.open_epoch, latest)
+        self.feeder.needed_batch = self.states.base_batches if self.callbacks.for_batches else math.inf
         return self.feeder.advance()
 
     def _limit_steps(self, shown: int) -> None:
@@ -188,21 +219,18 @@ class Follower:
         sha256 = _checkpoints.model_sha256(self.run.path / end.checkpoint)
         return {"checkpoint": str(end.checkpoint), "model_sha256": sha256, "stopped": True}
 
-    def _show_batches(self, is_loaded: bool = False) -> None:
+    def _awaits_batches(self) -> bool:
+        """Report whether the logs of the running epoch's batches must be shown before its state."""
+        return bool(self.callbacks.for_batches) or self.callbacks.has_custom_code and self.model.stop_training
+
+    def _show_batches(self) -> None:
         epoch = self.epochs.begun
         if epoch == self.epochs.ended or not self.batches.queue:
             return
-        before, was_stopped = self.progress.ends.get(epoch - 1, 0), self.hooks.is_stopped
-        self.batches.show_training(epoch, self.run.optimizer_step + before, is_loaded)
-        if self.hooks.is_stopped and not was_stopped and self.batches.stop_batch is not None:
-            self._announce_stop(before, self.batches.stop_batch)
-        if self.batches.shown and self.batches.shown[0] == epoch:
-            self._limit_steps(before + self.batches.shown[1] + 1)
+        self.batches.show_training(epoch, self.progress.ends.get(epoch - 1, 0))
+        self._limit_steps(self.batches.step)
 
-    def _announce_stop(self, before: int, batch: int) -> None:
-        """Decide the last step, after a callback has stopped at a batch. `before` is the epoch's first step."""
-        when = "with this epoch"
-        if self.feeder and self.t.epochs.is_fed:
-            self.feeder.stop_step = before + batch + 1 + STOP_STEPS
-            when = f"{STOP_STEPS} batches later, or with this epoch if that is earlier"
-        self.progress.say(f"a callback has stopped training after batch {batch + 1}; it ends {when}")
+    def _load_step(self, step: int) -> None:
+        if not self.states.child and self.hooks.verbose and not self.hooks.is_stopped:
+            self.progress.say("a hook for batches uses the weights, so this machine recomputes the steps up to each use")
+        self.epochs.weights.load(self.states.after(step))

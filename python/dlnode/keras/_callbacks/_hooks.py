@@ -25,7 +25,7 @@ class Hooks:
         self.watch = _changes.Watch(request)
         self.listeners: list[Any] | None = None  # that have seen training begin; None until then
         self.begun = request.epochs.numbers.start - 1  # the latest epoch whose beginning the callbacks have seen
-        self.open_batch: tuple[int, int] | None = None  # the epoch and the batch that have begun before training
+        self.open_batch: tuple[int, int] | None = None  # the epoch and the number of the latest batch that has begun
         self.is_stopped = False  # by a callback, rather than by the job
         self.set_scalars: set[str] = set()  # the kinds of the optimizer's scalars that observers have set
         self.has_set_rate = False  # at any time
@@ -72,7 +72,6 @@ class Hooks:
             if changes := self._differing(before) | self.watch.model_changes():
                 what = " and ".join(sorted(changes))
                 raise TranslationError(f"the callback {describe(callback)}: it changes {what} for a batch; {REMEDY}")
-        self.is_stopped |= self.model.stop_training
 
     def call(self, callbacks: list[Any], hook: str, *arguments: Any) -> None:
         for callback in callbacks:
@@ -83,7 +82,8 @@ class Hooks:
             was_ending = self.model.stop_training
             with self.noting_scalars():
                 method(*arguments)
-            self.is_stopped |= self.model.stop_training and not was_ending
+            if hook not in ("on_train_begin", "on_epoch_begin"):  # after these, Keras still trains on one batch
+                self.is_stopped |= self.model.stop_training and not was_ending
 
     @contextlib.contextmanager
     def noting_scalars(self) -> Iterator[None]:

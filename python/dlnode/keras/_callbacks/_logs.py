@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
-import json
 import numbers
-import os
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -14,6 +11,7 @@ from typing import Any
 import keras
 
 from dlnode._json import Json
+from dlnode._run._history import EpochFile
 
 _SERVING = "result", "reset_state", "update_state"
 
@@ -51,22 +49,14 @@ class Amendments:
     """
 
     def __init__(self, run: Path) -> None:
-        self.path = run / "logs.jsonl"
-        self.epochs: dict[int, Json] = {}
-        for line in self.path.read_bytes().splitlines() if self.path.exists() else ():
-            with contextlib.suppress(ValueError):  # a killed process has cut the line, so its epoch is shown again
-                entry = json.loads(line)
-                self.epochs[entry["epoch"]] = entry
+        self.file = EpochFile(run / "logs.jsonl")
+        self.epochs = self.file.epochs
 
     def add(self, epoch: int, given: Json, at_stopping: Json, final: Json, rate: float | None) -> None:
         """Store how the logs that EarlyStopping has seen, and the final ones, differ from those that were given."""
         entry: Json = {"at_stopping": _changes(given, at_stopping), "final": _changes(given, final)}
         if any(entry.values()) or rate is not None:
-            flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | getattr(os, "O_NOFOLLOW", 0)
-            with os.fdopen(os.open(self.path, flags, 0o666), "w", encoding="utf-8") as file:
-                file.write("\n" + json.dumps({"epoch": epoch, "rate": rate, **entry}))
-                file.flush()
-                os.fsync(file.fileno())
+            self.file.append({"epoch": epoch, "rate": rate, **entry})
 
     def rate_after(self, epoch: int) -> float | None:
         """Return the learning rate at the end of an epoch, if callbacks in Python had set it."""

@@ -62,6 +62,12 @@ class Callbacks:
         """Whether a callback has a hook for batches, or could get one."""
         return bool(self.for_batches) or self.has_custom_code
 
+    @property
+    def may_change_validation(self) -> bool:
+        """Whether a hook could change something between the last step of an epoch and its validation."""
+        has_hook = any(overrides(c, callbacks.Callback, "on_test_begin") for c in self.observers)
+        return self.has_custom_code and (has_hook or bool(self.for_batches))
+
     def leave_to_python(self, *setting_rate: Any) -> None:
         """Make observers of the scheduler or of the plateau, so that their rates count as changes of callbacks."""
         self.observers = [c for c in self.all if c in self.observers or c in setting_rate]
@@ -94,7 +100,7 @@ class Callbacks:
                 self.leave_to_python(plateau)
         if stopping := self.stopping:
             is_unknown = stopping.monitor not in scalars or self.keeps_best(stopping)
-            self.stops_in_python |= is_unknown or self._follows_custom_code(stopping)
+            self.stops_in_python |= is_unknown or self._follows_custom_code(stopping) or self.may_change_validation
         fields = {}
         if section := _monitoring(self.stopping, model, scalars):
             section["restore_best"] = bool(self.stopping.restore_best_weights)
@@ -145,7 +151,6 @@ def _monitoring(callback: Any, model: Any, scalars: dict[str, str]) -> Json:
 
 def _require_observer(callback: Any) -> None:
     require(not isinstance(callback, callbacks.BackupAndRestore), "pass dir= to fit instead")
-    require(not isinstance(callback, callbacks.SwapEMAWeights), "the nodes cannot validate with the averaged weights")
     if isinstance(callback, callbacks.TensorBoard):
         times_batches = _private.profiles_batches(callback) or callback.write_steps_per_second
         require(not times_batches, "it cannot time batches")

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/outbox"
+	"github.com/dlnode/dlnode/train/report"
+)
+
+// jobStatesCommand is a part of the Python client's protocol: see python/dlnode/_run/_states.py.
+type jobStatesCommand struct {
+	*Main
+	checkpoints string // of the run, with its feed
+
+	task *step.Task
+	out  outbox.Offers
+	run  *step.Solo // nil until the first request
+}
+
+// A stateRequest asks for the state after a step. The answer has the key "dir" with a checkpoint.
+type stateRequest struct {
+	Step    uint64         `json:"step"`
+	From    string         `json:"from"`    // a checkpoint to start from, instead of the last answer or the initial state
+	History []report.Epoch `json:"history"` // the whole history of From, which may have a short one
+}
+
+func newJobStatesCommand(m *Main) *cobra.Command {
+	cmd := &jobStatesCommand{Main: m}
+	return &cobra.Command{
+		Use:    "states JOB CHECKPOINTS OUTPUT",
+		Short:  "Recompute the states of a run that lines of JSON on standard input ask for",
+		Hidden: true,
+		RunE: does(func(ctx context.Context, args []string) error {
+			cmd.checkpoints = args[1]
+			return cmd.serve(ctx, args[0], args[2])
+		}),
+	}
+}
+
+func (cmd *jobStatesCommand) serve(ctx context.Context, jobFile, output string) error {
+	j, err := loadJob(jobFile)
+	if err != nil {
+		return err
+	}
+	l := cmd.loader()
+	origin, err := l.FindOrigin(ctx, j, cmd.checkpoints, "")
+	if err != nil {
+		return loadError(ctx, err)
+	}
+	prepared, err := l.Prepare(ctx, j, origin)
+	if err != nil {
+		return loadError(ctx, err)
+	}
+	defer prepared.Close()
+	cmd.task = prepared.Task
+	if cmd.out.Store, err = checkpoint.Open(checkpoint.OS(), output); err != nil {
+		return err
+	}
+	defer cmd.endRun()
+	for requests := json.NewDecoder(cmd.stdin); ; {
+		var request stateRequest
+		if err := requests.Decode(&request); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		dir, err := cmd.answer(ctx, request)
+		if err != nil {
+			return fmt.Errorf("recomputing the state after step %d: %w", request.Step, err)
+		}
+		cmd.stdout.jsonLine(map[string]string{"dir": dir})
+	}
+}
+
+func (cmd *jobStatesCommand) answer(ctx context.Context, request stateRequest) (dir string, err error) {
+	if cmd.run == nil || request.From != "" {
+		if err := cmd.startRun(request); err != nil {
+			return "", err
+		}
+	}
+	state, err := step.StateAfter(ctx, cmd.run, request.Step)
+	if err != nil {
+		return "", err
+	}
+	return cmd.out.Put(state)
+}
+
+func (cmd *jobStatesCommand) startRun(request stateRequest) (err error) {
+	cmd.endRun()
+	var from *checkpoint.Snapshot
+	if request.From != "" {
+		if from, err = cmd.out.Store.Load(request.From); err != nil {
+			return err
+		}
+		if err := step.SetHistory(from, request.History); err != nil {
+			return err
+		}
+	}
+	if cmd.run, err = step.NewRecomputer(cmd.task, from, 0); err != nil {
+		return err
+	}
+	if cmd.task.HasFeed() {
+		step.SetFeed(cmd.run, keptBatches(cmd.checkpoints, cmd.task))
+	}
+	return nil
+}
+
+func (cmd *jobStatesCommand) endRun() {
+	if cmd.run != nil {
+		cmd.run.Close()
+		cmd.run = nil
+	}
+}

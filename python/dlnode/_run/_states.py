@@ -1,0 +1,104 @@
+"""Gives the state after any step that the nodes have passed.
+
+Steps are deterministic, so `dlnode job states` recomputes it on this machine, from the latest state that was kept: the
+base. That process starts with the first request, so a run whose states nobody asks for costs nothing more.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import json
+import os
+import shutil
+from pathlib import Path
+
+from dlnode._json import Json
+from dlnode._run import _checkpoints
+from dlnode._run._child import Child
+from dlnode._run._history import History
+from dlnode._run._workspace import link_or_copy
+
+
+class States:
+    """The states of a run. They must be requested in the order of their steps."""
+
+    def __init__(self, run: Path, history: History) -> None:
+        self.run, self.history = run, history
+        self.directory = run / "states"
+        self.base: Path | None = None  # None for the initial state
+        self.base_step = 0
+        self.base_batches = 0  # of the feed; the later ones must be kept
+        self.position = 0  # the step of the last answer
+        self.child: Child | None = None
+        self.answers: io.BufferedReader | None = None
+
+    def keep_epoch(self, state: Path) -> None:
+        """Move the state at the end of an epoch here. It is the new base, unless the run has resumed after it."""
+        moved = state.rename(self._new_directory() / state.name)
+        if _checkpoints.manifest(moved)["step"] >= self.base_step:
+            self._set_base(moved)
+
+    def keep_checkpoint(self, latest_step: float) -> None:
+        """Make the newest checkpoint up to a step the base, if that is newer."""
+        for path, meta in _checkpoints.newest_first(self.run):
+            if meta["step"] > latest_step:
+                continue
+            batches = meta.get("feed", {}).get("batches", 0)
+            if (meta["step"], batches) <= (self.base_step, self.base_batches):
+                return
+            new = self._new_directory() / path.parent.name
+            start = path.with_name("0" * len(path.name))  # it may have the frozen weights of the later checkpoints
+            try:
+                for source in {path, start} if start.exists() else {path}:
+                    shutil.copytree(source, new / source.name, copy_function=link_or_copy)
+            except (FileNotFoundError, shutil.Error):  # it was just pruned, so a newer one exists
+                continue
+            if _checkpoints.is_intact(new / path.name):
+                self._set_base(new / path.name)
+                return
+
+    def _new_directory(self) -> Path:
+        new = self.directory / "next"
+        _remove(new)
+        new.mkdir(parents=True)
+        return new
+
+    def _set_base(self, state: Path) -> None:
+        """Replace the base by a state within the result of `_new_directory`."""
+        meta, new, kept = _checkpoints.meta(state), self.directory / "next", self.directory / "base"
+        _remove(kept)
+        self.base = new.rename(kept) / state.relative_to(new)
+        self.base_step, self.base_batches = meta["step"], meta.get("feed", {}).get("batches", 0)
+
+    def after(self, step: int) -> Path:
+        """Return a checkpoint with the state after a step. The next call removes it."""
+        request: Json = {"step": step}
+        if self.base and (not self.child or self.base_step > self.position):
+            history = self.history.of(_checkpoints.meta(self.base))
+            request |= {"from": self.base.relative_to(self.run).as_posix(), "history": history}
+        output = self.directory / "recomputed"
+        _remove(output)
+        if not self.child or not self.answers:
+            arguments = "job", "states", "job.yaml", "checkpoints", str(output.relative_to(self.run))
+            self.child = Child(arguments, self.run, {**os.environ, "DLNODE_CLIENT": "python"})
+            self.answers = io.BufferedReader(self.child.output)
+        unsent = json.dumps(request).encode() + b"\n"
+        with contextlib.suppress(BrokenPipeError):  # the program has ended, and its error says why
+            while unsent:
+                unsent = unsent[self.child.input.write(unsent) :]
+        if not (answer := self.answers.readline()):
+            raise self.child.error()
+        self.position = step
+        return output.joinpath(*Path(json.loads(answer)["dir"]).parts[-2:])  # JSON spoils a path that is not UTF-8
+
+    def close(self) -> None:
+        if self.child:
+            self.child.kill()
+            self.child.close_output()
+        _remove(self.directory)
+
+
+def _remove(directory: Path) -> None:
+    with contextlib.suppress(FileNotFoundError):
+        shutil.rmtree(directory)

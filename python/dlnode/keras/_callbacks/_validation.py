@@ -1,0 +1,40 @@
+"""Validates with Keras itself, if callbacks have led to a model or to data that the nodes have not validated."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import keras
+
+from dlnode.keras._arguments import Request
+
+
+def validate(request: Request) -> dict[str, Any]:
+    """Return the logs of a validation, without their prefix. Only the hooks for its batches are called."""
+    assert request.validation, "the caller has checked that the epoch has a validation"
+    given, reading = request.validation.given, request.validation.reading
+    logs = request.model.evaluate(
+        given.x,
+        given.y,
+        sample_weight=given.weight,
+        batch_size=reading.batch_size,
+        steps=reading.steps,
+        callbacks=[_BatchHooks(request.callbacks.for_batches)],
+        verbose=0,
+        return_dict=True,
+    )
+    return dict(logs)
+
+
+class _BatchHooks(keras.callbacks.Callback):  # type: ignore[misc]
+    def __init__(self, callbacks: list[Any]) -> None:
+        super().__init__()
+        self.callbacks = callbacks
+
+    def on_test_batch_begin(self, batch: int, logs: Any = None) -> None:
+        for callback in self.callbacks:
+            callback.on_test_batch_begin(batch, logs)
+
+    def on_test_batch_end(self, batch: int, logs: Any = None) -> None:
+        for callback in self.callbacks:
+            callback.on_test_batch_end(batch, logs)
