@@ -344,6 +344,20 @@ def noting_compiled_calls(note: Callable[[Any], None]) -> contextlib.AbstractCon
     return wrapped(ConcreteFunction, "_call_flat", noting)
 
 
+@contextlib.contextmanager
+def outside_traces() -> Iterator[None]:
+    """Let a block use the real values of variables, even while the caller is traced or in a scope of Keras."""
+    with contextlib.ExitStack() as stack:
+        if keras.backend.backend() == "tensorflow":
+            stack.enter_context(sys.modules["tensorflow"].init_scope())
+        elif keras.backend.backend() == "jax":
+            stack.enter_context(sys.modules["jax"].ensure_compile_time_eval())
+        for scope in "stateless_scope", "autocast_scope":
+            stack.callback(global_state.set_global_attribute, scope, global_state.get_global_attribute(scope))
+            global_state.set_global_attribute(scope, None)
+        yield
+
+
 def step_counter(optimizer: Any) -> Any:
     """Return the variable that counts the batches, also if the optimizer accumulates their gradients."""
     return getattr(optimizer, "inner_optimizer", optimizer)._iterations

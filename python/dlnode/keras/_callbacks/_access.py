@@ -47,7 +47,8 @@ class Tripwire:
     def _trip(self, owner: Any) -> None:
         if id(owner) in self.classes:
             self.disarm()
-            self.on_access()
+            with _private.outside_traces():
+                self.on_access()
 
     def _subclass(self, kind: type, attribute: str) -> type:
         def read(owner: Any) -> Any:
