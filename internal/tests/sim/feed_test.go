@@ -55,6 +55,7 @@ func fedWorkloads(t *testing.T) []*Workload {
 		fedWorkload(t, testjobs.Fed{Training: true, Validation: true, Epochs: 10, Seed: 1}),
 		fedWorkload(t, testjobs.Fed{Training: true, Synchronized: true, Epochs: 8, Seed: 2}),
 		fedWorkload(t, testjobs.Fed{Validation: true, Epochs: 14, Seed: 3}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Epochs: 8}),
 	}
 }
 

@@ -61,7 +61,6 @@ func tracedWorkloads(t *testing.T) []*Workload {
 		tracedWorkload(t, testjobs.Traced{Epochs: 12, More: stops}),
 		tracedWorkload(t, testjobs.Traced{Coupled: true, Epochs: 8}),
 		tracedWorkload(t, testjobs.Traced{Coupled: true, Fed: true, Epochs: 8}),
-		tensorWorkload(t, testjobs.Traced{Fed: true, Epochs: 8}),
 	}
 }
 

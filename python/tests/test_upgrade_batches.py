@@ -1,0 +1,76 @@
+"""Unfinished fits of the release 2e9b390, which padded and mixed batches. As a script, this file records them:
+
+python test_upgrade_batches.py ARCHIVE
+"""
+
+import itertools
+import json
+import sys
+import tarfile
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import keras
+import numpy as np
+import pytest
+import tensorflow as tf
+from common import fit, hash_of, stack
+from keras import callbacks, layers
+
+ARCHIVE = Path(__file__).parent / "testdata/fits-2-batches.tar.gz"
+NAMES = "padded", "mixed"
+
+pytestmark = [
+    pytest.mark.traced,
+    pytest.mark.skipif(keras.backend.backend() != "jax", reason="the fits were recorded with JAX"),
+    pytest.mark.filterwarnings("ignore:.*shuffle"),
+]
+
+
+def train(name: str, directory: Path | None, on_epoch_end: Callable[..., Any] = lambda *_: None) -> Any:
+    keras.utils.set_random_seed(1)
+    x = np.arange(60, dtype="float32").reshape(12, 5) * 37 % 11
+    arguments = {"epochs": 6, "callbacks": [callbacks.LambdaCallback(on_epoch_end=on_epoch_end)], "dir": directory}
+    if name == "mixed":
+        data = tf.data.Dataset.from_tensor_slices((x, x[:, 1])).shuffle(4).batch(4)
+        return fit(stack((5,), layers.Dense(1)), data, **arguments)
+    model = stack((None,), layers.Embedding(11, 2), layers.GlobalAveragePooling1D())
+    batches = ((x[i % 9 :][:3, : 4 + i % 2].astype("int64"), x[i % 7 :][:3, :2]) for i in itertools.count())
+    return fit(model, batches, steps_per_epoch=3, **arguments)
+
+
+@pytest.fixture
+def stored(tmp_path: Path) -> Path:
+    with tarfile.open(ARCHIVE) as archive:
+        archive.extractall(tmp_path, filter="data")
+    return tmp_path
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_run_resumes_with_the_batches_with_which_it_began(stored: Path, name: str) -> None:
+    assert hash_of(train(name, stored / name)) == json.loads((stored / f"{name}.json").read_text())
+    assert [path.name for path in stored.glob(f"{name}/fit-*")] == ["fit-1"]
+
+
+def test_a_new_run_beside_it_keeps_its_batches(stored: Path) -> None:
+    train("mixed", stored / "padded")
+    assert "\nfeed:" in (stored / "padded/fit-2/job.yaml").read_text()
+
+
+def record(directory: Path) -> None:
+    for name in NAMES:
+        with pytest.raises(ZeroDivisionError):
+            train(name, directory / name, lambda epoch, logs: 1 / (1 - epoch))
+        (directory / f"{name}.json").write_text(json.dumps(hash_of(train(name, None))))
+    needed = ".block", ".json", ".npy", ".safetensors", ".yaml"
+    with tarfile.open(sys.argv[1], "w:gz") as archive:
+        for path in sorted(directory.rglob("*")):
+            if path.suffix in needed and path.name != "about.json" or path.name == "first-batch":
+                archive.add(path, path.relative_to(directory))
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as scratch:
+        record(Path(scratch))
