@@ -241,7 +241,8 @@ def test_a_resumed_source_that_is_random_skips_only_within_its_epoch(tmp_path: P
     with pytest.raises(KeyError):
         fit(regression()[0], failing(uneven(1), 15, KeyError()), steps_per_epoch=6, epochs=4, dir=tmp_path)
     model, read = regression()[0], itertools.count()
-    fit(model, (batch for batch, _ in zip(uneven(2), read)), steps_per_epoch=6, epochs=4, dir=tmp_path)
+    other = (batch for batch, _ in zip(uneven(2), read))
+    fit(model, other, steps_per_epoch=6, epochs=4, dir=tmp_path, same_data=True)
     assert "are not read again" in capsys.readouterr().err
     assert flat([model.optimizer.iterations]) == 24
     assert next(read) == 2 + 12  # Keras peeks at two batches, which it gives again after the first was compared

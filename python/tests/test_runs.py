@@ -53,7 +53,7 @@ def test_a_repeated_cell_overwrites_no_run(tmp_path):
     model, x, y = regression()
     hashes = [hash_of(fit(each, x, y, dir=tmp_path / "runs")) for each in (model, model, regression()[0])]
     assert hashes[0] == hashes[2] != hashes[1]
-    assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["data-1", "fit-1", "fit-2", "fit-3"]
+    assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["data-1", "fit-1", "fit-2"]
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="files inherit the rights of their directory")
@@ -148,9 +148,8 @@ def test_early_stopping_in_python_resumes_with_its_logs_and_its_best_weights(tmp
     assert np.array_equal(flat(model.weights), flat(shorter.weights))
 
 
-def two_fits(directory, observer, shift=0.0, **where):
+def two_fits(directory, observer, **where):
     model, x, y = regression()
-    model.set_weights([weight + shift for weight in model.get_weights()])
     first = fit(model, x, y, epochs=9, dir=directory)
     second = fit(model, x, y, epochs=9, dir=directory, callbacks=[observer], **where)
     return first.history, second.history, hash_of(second), flat(model.weights + model.optimizer.variables).tolist()
@@ -176,7 +175,7 @@ def test_a_script_that_is_killed_in_its_second_fit(tmp_path):
 
     observed = []
     observer = callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: observed.append(epoch))
-    assert two_fits(tmp_path / "runs", observer, shift=1.0) == two_fits(None, callbacks.History())
+    assert two_fits(tmp_path / "runs", observer) == two_fits(None, callbacks.History())
     assert observed == [3, 4, 5, 6, 7, 8]
 
 

@@ -242,7 +242,7 @@ def test_fed_batches_of_other_sizes_resume_and_another_setting_does_not(tmp_path
         setting = keras.Variable(share, trainable=False)
         model = stack((3,), layers.Dense(2), loss=lambda truth, guess, s=setting: s * ops.square(truth - guess))
         with pytest.raises(KeyboardInterrupt):
-            fit(model, failing(sizes), steps_per_epoch=50, dir=tmp_path)
+            fit(model, failing(sizes), steps_per_epoch=50, dir=tmp_path, same_data=True)
         assert len(list(tmp_path.glob("fit-*"))) == runs
 
 

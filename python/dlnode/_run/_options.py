@@ -22,7 +22,8 @@ class Options:
         kubernetes: The number of pods that train, in the current context of kubectl.
         image: For those pods, a container image with this release of dlnode.
         flags: Further flags of `dlnode train`, or with `nodes` of `dlnode launch`. Give files as `pathlib.Path`.
-        dir: A directory that keeps the runs. An unfinished run of the same job and data is resumed.
+        dir: A directory that keeps the runs. The same call resumes its unfinished run, or takes its finished one.
+        same_data: Whether to take the fed data for that of a run in `dir`, even if dlnode cannot recognize it.
         machines: The number of machines for which the batch size and `sync` are planned. This changes the model.
             A traced step keeps its batch, and is divided into that many microbatches.
         link: The speed of the network between those machines, such as "10Gbit". The default is 1 Gbit/s.
@@ -39,6 +40,7 @@ class Options:
     machines: int = 1
     link: str | None = None
     microbatch: int | None = None
+    same_data: bool = False
 
     def __post_init__(self) -> None:
         self.placement = Placement(self.nodes, self.hosts, self.kubernetes, self.image, self.flags)

@@ -6,6 +6,7 @@
 
 A restarted script repeats its fits in order. A fit resumes the oldest unfinished run with its key. If it finds a
 finished run that led to an unfinished one, it takes that result, so that the script gets back to where it was.
+A front end may also take any other finished run that it knows to be the same fit.
 Runs that a live fit holds are left to that fit.
 """
 
@@ -59,6 +60,7 @@ class Run:
     version: int = 1  # of the rules by which the client has written the job and the key
     converter: str = ""  # identifies the code that has written the job, if that is known
     has_exact_batches: bool = False  # in a run of an earlier release, they may be mixed, rounded and padded
+    given: Json | None = None  # by which a front end recognizes it beside its key; runs of earlier releases lack it
 
     @property
     def has_work(self) -> bool:
@@ -68,6 +70,11 @@ class Run:
     @property
     def is_remote(self) -> bool:
         return (self.path / "machines.json").exists()
+
+    @property
+    def was_returned(self) -> bool:
+        """Whether this process has had its result."""
+        return self.path in _completed
 
     def save(self) -> None:
         fields = {name: value for name, value in vars(self).items() if name != "path"}
@@ -193,20 +200,21 @@ class Workspace:
 
     def candidates(self) -> list[Run]:
         """Return the runs that a fit may continue, the oldest first."""
-        runs = [run for run in self._read_all() if not _locks.is_held(run.path / _LOCK)]
+        runs = [run for run in read_runs(self.path) if not _locks.is_held(run.path / _LOCK)]
         needed: set[str | None] = {mark.parent.name for mark in self.path.glob(f"*/{_NEEDED}")}
         for run in reversed(runs):
             if run.result is None or run.path.name in needed:
                 needed |= {run.path.name, run.follows}
         return [run for run in runs if run.path.name in needed and (run.result is None or run.path not in _completed)]
 
-    def _read_all(self) -> list[Run]:
-        records = sorted(self.path.glob("fit-*/fit.json"), key=lambda path: (len(str(path)), path))
-        return [_read(record) for record in records]
+    def finished(self) -> list[Run]:
+        """Return the runs that have their results, the newest first."""
+        runs = reversed(read_runs(self.path))
+        return [run for run in runs if run.result and (run.path / run.result["checkpoint"]).exists()]
 
     def take(self, run: Run) -> bool:
         """Make a candidate this fit's own, unless another fit has just taken it."""
-        if not self._hold(run.path):
+        if run.path != self.previous and not self._hold(run.path):
             return False
         self.runs.append(self._after_previous(run))
         return True
@@ -221,7 +229,7 @@ class Workspace:
     def say_why_new(self, reasons: dict[Path, str]) -> None:
         """Name the unfinished runs beside which a new one begins. By default, the reason is another key."""
         own = [run.path for run in self.runs]
-        paths = [run.path for run in self._read_all() if run.result is None and run.path not in own]
+        paths = [run.path for run in read_runs(self.path) if run.result is None and run.path not in own]
         live = {path: f"a running fit holds {path.name}" for path in paths if _locks.is_held(path / _LOCK)}
         texts = list((reasons | live).values())
         if others := [path.name for path in paths if path not in reasons | live]:
@@ -229,10 +237,10 @@ class Workspace:
         if texts:
             say(f"starting a new run in {self.path}, and keeping the others: {'; '.join(texts)}")
 
-    def add(self, new: Path, key: str, optimizer_step: int, version: int = 1, converter: str = "") -> Run:
-        """Make a run of the directory `new`, which has a job."""
+    def add(self, new: Path, key: str, optimizer_step: int, **fields: Any) -> Run:
+        """Make a run of the directory `new`, which has a job. `fields` are further ones of the run."""
         follows = self.previous.name if self.previous else None
-        run = Run(self._keep(new, "fit"), key, follows, optimizer_step, version=version, converter=converter)
+        run = Run(self._keep(new, "fit"), key, follows, optimizer_step, **fields)
         run.has_exact_batches = True
         self._hold(run.path)  # other fits know a run only once it is saved
         run.save()
@@ -257,6 +265,12 @@ class Workspace:
             except OSError:
                 if not target.exists():
                     raise
+
+
+def read_runs(path: Path) -> list[Run]:
+    """Return the runs in a directory, the oldest first, or the run that it is."""
+    records = [*path.glob("fit.json"), *path.glob("fit-*/fit.json")]
+    return [_read(record) for record in sorted(records, key=lambda record: (len(str(record)), record))]
 
 
 def has_runs_of_version(path: str | os.PathLike[str] | None, version: int) -> bool:

@@ -18,6 +18,8 @@ calls the other modules in this order:
       _table/                   the model as layers of a job
       _traced/                  its steps as a tensor program, if the table refuses it
     _jobs                     the plan of the job, and the run that it begins or resumes
+      _identity                 the start, the fed data and the callbacks, by which a run is recognized too
+      _loading                  `load`, which gives a model the state of a stored run
     _legend, _announcements   what the live page and the user are told
     _callbacks/               the events of the run, its epochs and its result
 
@@ -39,5 +41,6 @@ _versions.require_keras()
 from dlnode._refusals import DifferenceWarning, TranslationError  # noqa: E402
 from dlnode._run._child import ProgramError  # noqa: E402
 from dlnode.keras._cluster import Cluster, fit  # noqa: E402
+from dlnode.keras._loading import load  # noqa: E402
 
-__all__ = ["Cluster", "DifferenceWarning", "ProgramError", "TranslationError", "fit"]
+__all__ = ["Cluster", "DifferenceWarning", "ProgramError", "TranslationError", "fit", "load"]

@@ -82,7 +82,7 @@ class Request:
 
     @property
     def fed_kinds(self) -> list[str]:
-        """The names of the classes of the fed data, which is all that identifies it."""
+        """The names of the classes of the fed data."""
         return [type(data.given.x).__name__ for data in self.data if data.is_fed]
 
 

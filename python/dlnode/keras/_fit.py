@@ -69,4 +69,4 @@ def fit(
     verbosity = 1 if verbose == "auto" else int(verbose or 0)
     _overrides.refuse_own_evaluate(request, refusals)
     sizing = Sizing(options.machines, options.link, options.microbatch)
-    return Fit(request, options.placement, sizing, verbosity).train(options.dir, refusals)
+    return Fit(request, options.placement, sizing, verbosity).train(options.dir, options.same_data, refusals)

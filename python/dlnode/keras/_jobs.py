@@ -13,10 +13,16 @@ from dlnode._messages import say
 from dlnode._refusals import TranslationError, warn
 from dlnode._run import _job_file
 from dlnode._run._workspace import Run, Workspace
-from dlnode.keras import _optimizer, _private, _variables, _versions
+from dlnode.keras import _loading, _optimizer, _private, _variables, _versions
 from dlnode.keras._arguments import Sizing
 from dlnode.keras._converted import Converted
 from dlnode.keras._data._opening import EXAMPLE, JobData
+from dlnode.keras._identity import Identity, Unidentified
+
+_UNIDENTIFIED = (
+    "x: {} may have trained on other data, since x begins with another batch, and has neither arrays nor file names "
+    "that identify it. To resume that run, pass same_data=True. To begin a new one, choose another dir"
+)
 
 
 @dataclass
@@ -30,8 +36,13 @@ class Planned:
 class Jobs:
     """The jobs of one fit, whose data is stored at some paths and has been checked in the scratch directory."""
 
-    def __init__(self, workspace: Workspace, data: JobData, sizing: Sizing) -> None:
+    def __init__(
+        self, workspace: Workspace, data: JobData, sizing: Sizing, identity: Identity, is_continuation: bool
+    ) -> None:
+        """`is_continuation` says that an earlier run of this fit has just ended."""
         self.workspace, self.data, self.sizing = workspace, data, sizing
+        self.identity, self.is_continuation = identity, is_continuation
+        self.unidentified: Run | None = None  # that `resume` would have taken if it knew the data
         self.reasons: dict[Path, str] = {}  # why `resume` has not taken a run
 
     def plan(self, t: Converted) -> Planned:
@@ -60,7 +71,22 @@ class Jobs:
         return Planned(t, job, plan, t.key(job, sizing))
 
     def resume(self, newest: Planned) -> tuple[Planned, Run] | None:
-        """Return the run that this fit continues, and the conversion by the rules with which it began."""
+        """Return the run that this fit continues or repeats, and the conversion by the rules with which it began."""
+        if resumed := self._resume_interrupted(newest):
+            return resumed
+        unidentified = self.unidentified
+        for run in self.workspace.finished():
+            is_same = run.version == newest.t.version and run.key == newest.key
+            if is_same and self.identity.may_repeat(run, run.was_returned) and self._take(run, newest.t):
+                say(f"{run.path} has finished this fit, so its result is taken. To train again, choose another dir")
+                return newest, run
+            self.reasons.pop(run.path, None)
+        if unidentified:
+            raise TranslationError(_UNIDENTIFIED.format(unidentified.path))
+        return None
+
+    def _resume_interrupted(self, newest: Planned) -> tuple[Planned, Run] | None:
+        """Return an unfinished run of this fit, or a finished one that has led to an unfinished one."""
         by_version: dict[int, Planned | None] = {newest.t.version: newest}
         for run in self.workspace.candidates():
             if run.version not in by_version and run.version < newest.t.version:
@@ -68,6 +94,8 @@ class Jobs:
             planned = by_version.get(run.version)
             if planned and planned.t.has_arguments_of(run, planned.key, planned.job, self.sizing):
                 if self._take(run, planned.t):
+                    if run.result:
+                        say(f"taking the result of {run.path}, which had finished before the script was interrupted")
                     return planned, run
             elif run.version == 1 and (wrong := " and ".join(sorted(newest.t.corrections))):
                 self.reasons[run.path] = f"an earlier release began {run.path.name}, and translated {wrong} wrongly"
@@ -84,7 +112,7 @@ class Jobs:
             return None
 
     def _take(self, run: Run, t: Converted) -> bool:
-        """Take a run with the arguments of this fit, unless it has another model or another fit has just taken it."""
+        """Take a run with the arguments of this fit, unless it began otherwise, or another fit has just taken it."""
         start, frozen = run.path / _job_file.WEIGHTS, t.frozen
         has_same_frozen = _variables.has_values(start, frozen)
         if not has_same_frozen and t.rules.compares_frozen_weights:
@@ -93,13 +121,30 @@ class Jobs:
         if not t.has_steps_of(run, Path(tempfile.mkdtemp(dir=self.workspace.scratch))):
             self.reasons[run.path] = f"{run.path.name} began with a model, loss or optimizer that computes other steps"
             return False
-        if not self.workspace.take(run):
+        if not self._was_given_the_same(run, t) or not self.workspace.take(run):
             return False
         if not has_same_frozen:
             warn(f"{run.path} began with other weights in its frozen layers, which replace those of the model")
             _variables.load(start, frozen)
+        if run.given and not run.result:  # its result will be the work of the present callbacks
+            run.given["callbacks"] = self.identity.callbacks
+            run.save()
         _prepare(run, t)
         return True
+
+    def _was_given_the_same(self, run: Run, t: Converted) -> bool:
+        if run.given and (run.given["is_continuation"] or self.is_continuation):  # the fit's first run was compared
+            previous = self.workspace.previous
+            is_next = self.is_continuation and previous and run.follows == previous.name
+            return bool(is_next and run.given["is_continuation"])
+        try:
+            difference = self.identity.difference(run, t)
+        except Unidentified:
+            self.unidentified = self.unidentified or run
+            return False
+        if difference:
+            self.reasons[run.path] = f"{run.path.name} began with {difference}"
+        return not difference
 
     def begin(self, planned: Planned) -> Run:
         self.workspace.say_why_new(self.reasons)
@@ -115,7 +160,9 @@ class Jobs:
         if t.callbacks.stops_in_python:
             job.pop("early_stopping", None)
         _job_file.write_job(directory / "job.yaml", job, t.origins)
-        return self.workspace.add(directory, planned.key, step, t.version, _versions.converter())
+        _loading.write_places(directory, t)
+        given, converter = self.identity.record(self.is_continuation), _versions.converter()
+        return self.workspace.add(directory, planned.key, step, version=t.version, converter=converter, given=given)
 
 
 def _checkpoint_section(t: Converted, has_kept_history: bool) -> Json:
@@ -129,9 +176,8 @@ def _prepare(run: Run, t: Converted) -> None:
     job, callbacks = run.path / "job.yaml", t.callbacks
     t.resume(run)
     callbacks.stops_in_python = bool(callbacks.stopping) and "early_stopping" not in _job_file.read(job)
-    if run.result:
-        say(f"taking the result of {run.path}, which had finished before the script was interrupted")
-    else:
+    _loading.write_places(run.path, t)
+    if not run.result:
         say(f"resuming {run.path}; the model's new initial weights are ignored")
         checkpoint = _checkpoint_section(t, _job_file.read(job).get("checkpoint", {}).get("short_history", False))
         _job_file.update(job, checkpoint=checkpoint, batch_logs=callbacks.needs_batch_logs)

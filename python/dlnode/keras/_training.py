@@ -18,7 +18,7 @@ import keras
 from dlnode._messages import say
 from dlnode._refusals import Refusals, TranslationError
 from dlnode._run._process import Placement
-from dlnode._run._workspace import Workspace, has_runs_of_version, has_runs_with_inexact_batches
+from dlnode._run._workspace import Run, Workspace, has_runs_of_version, has_runs_with_inexact_batches
 from dlnode.keras import _legend, _optimizer, _strategy
 from dlnode.keras._announcements import announce, say_short_epochs
 from dlnode.keras._arguments import Request, Sizing
@@ -29,6 +29,7 @@ from dlnode.keras._choice import Choice, check, choose
 from dlnode.keras._converted import Converted
 from dlnode.keras._data import _opening
 from dlnode.keras._data._sources import open_source
+from dlnode.keras._identity import Identity
 from dlnode.keras._jobs import Jobs
 
 
@@ -36,15 +37,24 @@ class Fit:
     """One call of `fit`."""
 
     choice: Choice  # for the present run
+    identity: Identity
 
     def __init__(self, request: Request, placement: Placement, sizing: Sizing, verbose: int) -> None:
         self.request, self.placement, self.sizing, self.verbose = request, placement, sizing, verbose
         self.model, self.callbacks = request.model, request.callbacks
         self.hooks = Hooks(request, verbose)
-        self.is_first = True  # whether no run has begun or was resumed yet
+        self.first_run: Run | None = None
 
-    def train(self, directory: str | os.PathLike[str] | None, refusals: Refusals) -> keras.callbacks.History:
+    @property
+    def is_first(self) -> bool:
+        """Whether no run has begun or was resumed yet."""
+        return not self.first_run
+
+    def train(
+        self, directory: str | os.PathLike[str] | None, same_data: bool, refusals: Refusals
+    ) -> keras.callbacks.History:
         """Train to the end. `refusals` has the obstacles that the arguments have shown."""
+        self.identity = Identity(self.request, same_data)
         with contextlib.ExitStack() as stack:
             stack.callback(_opening.close_all, self.request)
             may_resume_stored = has_runs_of_version(directory, 1)  # that version stored all data
@@ -54,6 +64,7 @@ class Fit:
             stack.enter_context(_strategy.on_one_device(self.request, refusals))
             workspace = functools.cache(lambda: stack.enter_context(Workspace(directory)))
             self.choice = choose(self.request, self.sizing, workspace, refusals)
+            self.identity.note_start()
             stack.enter_context(self._repeatable())
             while changes := self._train_run(workspace()):
                 with self._explaining(changes):
@@ -74,11 +85,15 @@ class Fit:
                 say(f"the learning rate is {rate} again, so that the same call gives the same job")
             if stopping:  # some releases of Keras would keep it for the call that resumes
                 stopping.best = best
+            if self.first_run:
+                with contextlib.suppress(OSError):  # the disk is full, and the caller gets the first error
+                    self.identity.note_interruption(self.first_run)
             raise
 
     def _train_run(self, workspace: Workspace) -> set[str]:
         """Begin or resume a run. Return the changes with which the fit continues, if it does."""
-        choice, jobs = self.choice, Jobs(workspace, self.choice.data, self.sizing)
+        choice = self.choice
+        jobs = Jobs(workspace, choice.data, self.sizing, self.identity, is_continuation=not self.is_first)
         newest = jobs.plan(choice.t)
         resumed = jobs.resume(newest)
         reading = self.request.training.reading
@@ -96,7 +111,7 @@ class Fit:
         _legend.write(run.path, planned.t, planned.job)
         if self.is_first:
             announce(choice, newest.plan, run, self.placement, self.sizing, self.verbose)
-        self.is_first = False
+        self.first_run = self.first_run or run
         changes = Follower(planned.t, run, self.placement, self.hooks).train(is_new=not resumed)
         if changes:
             with contextlib.suppress(FileNotFoundError):  # the state of its last epoch is all that is needed
@@ -112,6 +127,7 @@ class Fit:
             _opening.open_by_default(request, refusals)
         request.epochs.steps = request.training.reading.steps
         self.choice = choose(request, self.sizing, lambda: workspace, refusals)
+        self.identity.note_start()
 
     def _begin_callbacks(self, t: Converted) -> set[str]:
         """Call the hooks that precede the first step, if they could change the run. Return their changes."""

@@ -20,6 +20,11 @@ class Tensor:
     shape: tuple[int, ...]  # in the job
     regularizer: Json | None = None  # that the job applies to it
 
+    @property
+    def own_variable(self) -> Any:
+        """The variable of Keras or its backend. A traced step has a view of that as `variable`."""
+        return self.variable.entry.variable if hasattr(self.variable, "entry") else self.variable
+
 
 def values(variable: Any) -> Any:
     is_of_backend = isinstance(variable, keras.Variable) or keras.ops.is_tensor(variable)

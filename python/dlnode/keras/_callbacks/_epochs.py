@@ -270,7 +270,7 @@ class EpochCallbacks:
                 sha256 = sha256 if is_restored_by_job else hooks.hashes.get(stopping.best_epoch)
                 hooks.watch.remember_model()
         is_altered = not self.is_altered and hooks.watch.values and _changes.WEIGHTS in hooks.watch.model_changes()
-        self.callbacks.history.model_sha256 = None if is_altered else sha256
+        self.callbacks.history.model_sha256 = self.weights.settle_final(result, None if is_altered else sha256)
 
 
 def _differs(key: str, given: Json, logs: Json) -> bool:

@@ -47,7 +47,9 @@ class Follower:
         is_taken = bool(self.run.result)
         steps = self.t.epochs.steps or (None if self.t.epochs.is_fed else self.t.epochs.batches)
         self.hooks.begin_training(self.numbers.stop, steps, is_observed=not is_taken)
-        if not is_taken:
+        if is_taken:
+            self.hooks.watch.remember_model()
+        else:
             self.hooks.admit_observers()
         result = self.run.result or self._supervise(is_new)
         with self.run.completing(result):

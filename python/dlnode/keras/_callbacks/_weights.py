@@ -5,11 +5,13 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable
 from pathlib import Path
+from typing import cast
 
+from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._child import ProgramError
 from dlnode._run._workspace import Run, link_or_copy
-from dlnode.keras import _private
+from dlnode.keras import _loading, _private, _variables
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._converted import Converted
 from dlnode.keras._variables import Tensor
@@ -37,6 +39,21 @@ class Weights:
         if has_averages := has_averages and self.optimizer is self.model.optimizer:
             self.optimizer.finalize_variable_values(self.model.trainable_weights)
         return has_averages
+
+    def settle_final(self, result: Json, sha256: str | None) -> str | None:
+        """Keep the final weights if they are not those of the result, or load the ones that were kept.
+
+        It takes the hash of the present weights, and returns that of the final ones.
+        """
+        path = self.run.path / _loading.FINAL
+        if "final_sha256" in result:
+            self._load(path, self.trained)
+            return cast("str | None", result["final_sha256"])
+        if sha256 != result["model_sha256"]:
+            _variables.save(path, self.trained)
+            self.run.result = result | {"final_sha256": sha256}
+            self.run.save()
+        return sha256
 
     def _load(self, path: Path, tensors: dict[str, Tensor]) -> list[str]:
         return self.t.load(path, tensors, self.hooks.watch)

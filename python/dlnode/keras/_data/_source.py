@@ -39,6 +39,7 @@ class Fed:
 
     reader: Reader
     reason: str  # why it is not stored
+    leading: Batch  # its first batch
     example: Batch  # the largest of its first batches
     is_uneven: bool  # whether those have different sizes
     has_several_shapes: bool  # whether the samples of some batches are known to have other shapes

@@ -77,7 +77,7 @@ def open_fed(data: Batch, reading: Reading, reason: str) -> Source:
     example = max(probed, key=lambda batch: (batch.size, sum(array.size for array in batch.arrays)))
     alike = [batch for batch in probed if batch.is_even and batch.shapes == example.shapes]
     is_uneven = len({batch.size for batch in probed}) > 1
-    fed = Fed(reader, reason, example, is_uneven, len(alike) < len(probed) or reason == SEVERAL_SHAPES)
+    fed = Fed(reader, reason, probed[0], example, is_uneven, len(alike) < len(probed) or reason == SEVERAL_SHAPES)
     first = rows(joined(alike), 0, FIRST_SAMPLES) if example.is_even else example
     return Source(lambda _: (), first, example.size, shuffle, fed)
 
