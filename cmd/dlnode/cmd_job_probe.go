@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -28,11 +29,18 @@ type jobProbeCommand struct {
 func newJobProbeCommand(m *Main) *cobra.Command {
 	cmd := &jobProbeCommand{Main: m}
 	c := &cobra.Command{
-		Use:    "probe PROGRAM INPUTS RESULTS",
-		Short:  "Run one step of a tensor program, and print the batch section that suits it as JSON",
+		Use:    "probe PROGRAM [INPUTS RESULTS]",
+		Short:  "Print the batch section that suits a tensor program as JSON, and run one step on some inputs",
 		Hidden: true,
+		Args:   cobra.RangeArgs(1, 3),
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error {
-			return cmd.run(ctx, args[0], args[1], args[2])
+			switch len(args) {
+			case 1:
+				return cmd.plan(args[0])
+			case 3:
+				return cmd.run(ctx, args[0], args[1], args[2])
+			}
+			return exit(codeUsage, errors.New("INPUTS needs RESULTS"))
 		}),
 	}
 	c.Flags().IntVar(&cmd.machines, "machines", 1, "`number` of machines that should have work")
@@ -40,20 +48,41 @@ func newJobProbeCommand(m *Main) *cobra.Command {
 	return c
 }
 
-func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, results string) error {
+func (cmd *jobProbeCommand) read(path string) (*program.File, error) {
 	if err := checkPlanningFlags(cmd.machines, 0); err != nil {
-		return err
+		return nil, err
 	}
-	if err := protectInputs(results, sourcesAt(programPath, inputs)...); err != nil {
-		return err
-	}
-	text, err := files.ReadFile(programPath, program.MaxFileBytes)
+	text, err := files.ReadFile(path, program.MaxFileBytes)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	file, err := traced.Decode(string(text))
 	if err != nil {
+		return nil, exit(codeUsage, err)
+	}
+	return file, nil
+}
+
+func (cmd *jobProbeCommand) plan(programPath string) error {
+	file, err := cmd.read(programPath)
+	if err != nil {
+		return err
+	}
+	step, err := traced.Divided(file)
+	if err != nil {
 		return exit(codeUsage, err)
+	}
+	cmd.stdout.json(planOfProgram(step, cmd.machines))
+	return nil
+}
+
+func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, results string) error {
+	if err := protectInputs(results, sourcesAt(programPath, inputs)...); err != nil {
+		return err
+	}
+	file, err := cmd.read(programPath)
+	if err != nil {
+		return err
 	}
 	probe, err := traced.NewProbe(file)
 	if err != nil {
@@ -78,14 +107,15 @@ func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, result
 	if err != nil {
 		return exit(codeUsage, err)
 	}
+	written := append(weights, others...)
 	for i, log := range logs {
 		x := checkpoint.Tensor{Name: "log/" + probe.Logs[i], Shape: log.Dims}
 		for _, value := range log.Float64s() {
 			x.Data = append(x.Data, float32(value))
 		}
-		weights = append(weights, x)
+		written = append(written, x)
 	}
-	if err := overwrite(results, func(w io.Writer) error { return writeTensors(w, weights) }); err != nil {
+	if err := overwrite(results, func(w io.Writer) error { return writeTensors(w, written) }); err != nil {
 		return err
 	}
 	cmd.stdout.json(planOfProgram(probe.Main, cmd.machines))

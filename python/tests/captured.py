@@ -14,6 +14,7 @@ from typing import Any
 
 import keras
 import numpy as np
+from dlnode._graph._check import Outcome
 from dlnode._graph._state import encoded
 from dlnode._run._tensors import load_arrays, save_arrays
 from dlnode.keras import TranslationError
@@ -126,8 +127,10 @@ def assert_same_gradients(model: Any, batch: Batch) -> Captured:
     """Compare the logs, the gradients and the statistics of one step with those of Keras."""
     captured = capture(model, batch)
     probe = _probe.probe(captured, batch)
-    errors = probe.errors(*run(probe.file, probe.state, probe.tensors))
-    assert probe.is_repeatable
+    got = Outcome(*run(probe.file, probe.reference.before, probe.tensors))
+    assert probe.reference.disagreement(got) is None
+    errors = probe.reference.errors(got)
+    del errors["small gradients"]  # "gradients" has them too
     assert errors["gradients"]
     assert {label: error for group in errors.values() for label, error in group.items() if not error < 1e-4} == {}
     return captured

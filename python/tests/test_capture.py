@@ -28,6 +28,7 @@ from captured import (
     run,
 )
 from common import stack
+from dlnode._graph._check import Outcome
 from dlnode._graph._loops import STATED_BOUND
 from dlnode._graph.hlo import _proto
 from dlnode.keras import TranslationError
@@ -334,10 +335,11 @@ def test_mixed_precision_is_traced_in_float32() -> None:
 def test_the_probe_shows_a_wrong_gradient() -> None:
     model, batch = regression()
     probe = _probe.probe(capture(model, batch), batch)
-    state, logs = run(probe.file, probe.state, probe.tensors)
-    logs["gradient:trainable/1"] *= 1.5
-    wrong = {label: error for label, error in probe.errors(state, logs)["gradients"].items() if error > 1e-4}
-    assert wrong == {f"the gradient of {model.layers[0].bias.path} (trainable/1)": pytest.approx(0.5, rel=1e-3)}
+    got = Outcome(*run(probe.file, probe.reference.before, probe.tensors))
+    got.logs["gradient:trainable/1"] *= 1.5
+    wrong = {name: error for name, error in probe.reference.errors(got)["gradients"].items() if error > 1e-4}
+    assert wrong == {"gradient:trainable/1": pytest.approx(0.5, rel=1e-3)}
+    assert f"the gradient of {model.layers[0].bias.path} (trainable/1)" in str(probe.reference.disagreement(got))
 
 
 # Refusals

@@ -9,9 +9,9 @@ import keras
 import numpy as np
 import pytest
 from common import assert_same_training, fit, flat, floats, regression, stack, tokens
+from dlnode._graph import _check
 from dlnode.keras import DifferenceWarning, TranslationError
 from dlnode.keras._data import _opening, _sources
-from dlnode.keras._traced import _check
 from keras import layers, ops
 
 pytestmark = pytest.mark.traced

@@ -289,14 +289,14 @@ def test_mixed_precision_trains_in_float32() -> None:
 
 
 def test_a_step_that_disagrees_with_keras_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    original = _check.probe
+    original = _check.run_step
 
     def with_another_gradient(*arguments: Any) -> Any:
-        expected = original(*arguments)
-        expected.logs["gradient:trainable/0"] = 1.2 * np.asarray(expected.logs["gradient:trainable/0"])
-        return expected
+        stepped = original(*arguments)
+        stepped.logs["gradient:trainable/0"] = 1.2 * stepped.logs["gradient:trainable/0"]
+        return stepped
 
-    monkeypatch.setattr(_check, "probe", with_another_gradient)
+    monkeypatch.setattr(_check, "run_step", with_another_gradient)
     model, arguments = seeded()
     before = flat(model.weights)
     with pytest.raises(TranslationError, match="the check on the first batch: the gradient of"):

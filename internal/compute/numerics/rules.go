@@ -147,4 +147,6 @@ const (
 	IgnoredTransparency Rule = 13 // Transparent pixels have their stored color, even if an image is then blank.
 	SplitsAsClasses     Rule = 13 // Folders that are named after splits may be classes, or be trained on within a class.
 	ClippedTargets      Rule = 13 // An output activation such as `relu` may cut off standardized targets.
+
+	UnguardedGradients Rule = 13 // A gradient that is not finite ends the run, even if its traced step tests for that.
 )

@@ -38,13 +38,16 @@ const (
 	Metric    Role = "metric"    // reset to its initial value before each epoch and evaluation
 )
 
-// A Step is a function of a whole batch: (state..., batch tensors...) → (next state..., logs...). It takes and returns
-// all variables, in the order of File.State. At least one batch tensor has BatchSize samples on axis 0.
+// A Step is a function of a whole batch: (state..., batch tensors...) → (next state..., logs..., violations...).
+// It takes and returns all variables, in the order of File.State. At least one batch tensor has BatchSize samples on
+// axis 0.
 type Step struct {
-	Kind      Kind      `json:"kind"`
-	BatchSize int       `json:"batch_size"`
-	Logs      []string  `json:"logs"` // the unique names of the outputs that follow the state
-	Function  *Function `json:"function"`
+	Kind      Kind     `json:"kind"`
+	BatchSize int      `json:"batch_size"`
+	Logs      []string `json:"logs"` // the unique names of the outputs that follow the state
+	// Assertions has a message for each output after the logs, a float32 scalar. The step fails unless all are 0.
+	Assertions []string  `json:"assertions,omitempty"`
+	Function   *Function `json:"function"`
 }
 
 // A Kind says when a step runs.
@@ -148,6 +151,9 @@ func (s *Step) check(c *checker, state []Shape) error {
 	if err := checkNames("log", s.Logs); err != nil {
 		return err
 	}
+	if err := checkNames("assertion", s.Assertions); err != nil {
+		return err
+	}
 	outputs, err := c.function(s.Function)
 	if err != nil {
 		return err
@@ -156,14 +162,31 @@ func (s *Step) check(c *checker, state []Shape) error {
 	if len(inputs) <= n {
 		return fmt.Errorf("%d inputs, want %d variables and at least one batch tensor", len(inputs), n)
 	}
-	if len(outputs) != n+len(s.Logs) {
-		return fmt.Errorf("%d outputs, want %d variables and %d logs", len(outputs), n, len(s.Logs))
+	if len(outputs) != n+len(s.Logs)+len(s.Assertions) {
+		const text = "%d outputs, want %d variables and %d logs, and %d for assertions"
+		return fmt.Errorf(text, len(outputs), n, len(s.Logs), len(s.Assertions))
+	}
+	for i, violations := range outputs[n+len(s.Logs):] {
+		if !violations.Equal(Float32.Of()) {
+			return fmt.Errorf("the output of assertion %d is %v, want a float32 scalar", i, violations)
+		}
 	}
 	hasSamples := func(batch Shape) bool { return batch.Rank() > 0 && batch.Dims[0] == s.BatchSize }
 	if !slices.ContainsFunc(inputs[n:], hasSamples) {
 		return fmt.Errorf("input %d is %v, want %d samples on axis 0 of some batch tensor", n, inputs[n], s.BatchSize)
 	}
 	return cmp.Or(sameShapes("input", inputs[:n], state), sameShapes("output", outputs[:n], state))
+}
+
+// Violation returns the message of the first assertion that has failed as an error, given outputs that end with the
+// violations.
+func Violation(assertions []string, outputs []Tensor) error {
+	for i, violations := range outputs[len(outputs)-len(assertions):] {
+		if Elements[float32](violations)[0] != 0 {
+			return errors.New(assertions[i])
+		}
+	}
+	return nil
 }
 
 // checkNames checks that names are printable, distinct and not empty.

@@ -22,6 +22,7 @@
 //	further.go            the steps that a feed brings for batches of other shapes
 //	shared.go, pass.go    the stages of a step, on a node and in a microbatch
 //	update.go             the next state
+//	guards.go             how a gradient that is not finite reaches a step that tests for it
 //	runner.go             the memory in which a thread runs functions
 //	probe.go              a whole step in one call, which a front end compares with its own
 //	microbatch.go         the default size of a microbatch

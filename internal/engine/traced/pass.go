@@ -91,6 +91,9 @@ func (p *Pass) Compute(r *Runner, shared *Shared, stage int) error {
 			copy(window, part)
 		}
 	}
+	for _, g := range s.program.guards {
+		g.setFlags(p.gradient)
+	}
 	return nil
 }
 

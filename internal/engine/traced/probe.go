@@ -18,18 +18,40 @@ type Probe struct {
 
 // NewProbe compiles a file with one train step. It divides the batch in two.
 func NewProbe(file *program.File) (*Probe, error) {
-	if len(file.Steps) != 1 || file.Steps[0].Kind != program.Train {
-		return nil, errors.New("a probe needs a program with one train step")
+	c, err := probeConfig(file)
+	if err != nil {
+		return nil, err
 	}
-	described := file.Steps[0]
-	c := Config{Batch: described.BatchSize, Microbatch: (described.BatchSize + 1) / 2, isProbe: true}
-	c.Numerics = numerics.Newest
 	p, err := New(file, c)
 	if err != nil {
 		return nil, err
 	}
-	probe := &Probe{p, described.Logs}
+	probe := &Probe{p, file.Steps[0].Logs}
 	return probe, checkMemory("a traced step", probe.Bytes())
+}
+
+// Divided divides a step as NewProbe does, but does not compile it. The result has a report and a default microbatch,
+// however much memory its batch would need.
+func Divided(file *program.File) (*Step, error) {
+	c, err := probeConfig(file)
+	if err != nil {
+		return nil, err
+	}
+	p, err := newDivided(file, c)
+	if err != nil {
+		return nil, err
+	}
+	return p.Main, nil
+}
+
+func probeConfig(file *program.File) (Config, error) {
+	if len(file.Steps) != 1 || file.Steps[0].Kind != program.Train {
+		return Config{}, errors.New("a probe needs a program with one train step")
+	}
+	described := file.Steps[0]
+	c := Config{Batch: described.BatchSize, Microbatch: (described.BatchSize + 1) / 2, isProbe: true}
+	c.Numerics = numerics.Newest
+	return c, nil
 }
 
 // Bytes returns the memory of the state, the samples and a call of Run.

@@ -43,7 +43,7 @@ func (c Config) largest() int { return max(c.Batch, c.LargestTest, c.LargestFed)
 type Program struct {
 	// Weights and Others list the tensors in the two vectors of a [State].
 	Weights, Others []Stored
-	// Windows lists the tensors of the gradient. There is at least one.
+	// Windows lists the tensors of the gradient, and then the flags of the guards. There is at least one.
 	Windows []Window
 	// Scalars names the elements of the logs of all steps. The loss is the first, if there is one.
 	Scalars []string
@@ -54,6 +54,7 @@ type Program struct {
 	variables   []variable
 	scalarIndex map[string]int // in Scalars
 	steps       []*Step
+	guards      []guard
 	needs       Needs
 	further     furtherSteps
 }
@@ -66,6 +67,19 @@ type Window struct {
 
 // New compiles the steps of a checked file. It allocates no tensor of the state or of a step.
 func New(file *program.File, c Config) (*Program, error) {
+	p, err := newDivided(file, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := inParallel(len(p.steps), func(i int) error { return p.steps[i].compile() }); err != nil {
+		return nil, err
+	}
+	p.needs = p.allowance()
+	return p, nil
+}
+
+// newDivided returns a program whose steps have yet to be compiled.
+func newDivided(file *program.File, c Config) (*Program, error) {
 	if len(file.State) > maxVariables || len(file.Steps) > maxSteps {
 		const text = "the program has %d variables and %d steps, want at most %d and %d"
 		return nil, fmt.Errorf(text, len(file.State), len(file.Steps), maxVariables, maxSteps)
@@ -91,14 +105,8 @@ func New(file *program.File, c Config) (*Program, error) {
 		}
 	}
 	p.Windows = p.Main.ownWindows()
-	if err := p.nameScalars(); err != nil {
-		return nil, err
-	}
-	if err := inParallel(len(p.steps), func(i int) error { return p.steps[i].compile() }); err != nil {
-		return nil, err
-	}
-	p.needs = p.allowance()
-	return p, nil
+	p.addGuards()
+	return p, p.nameScalars()
 }
 
 // NoStepError returns the error for a batch that the program has no step for.

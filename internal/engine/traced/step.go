@@ -21,18 +21,19 @@ type Step struct {
 	// TrailerBytes is the size of each microbatch's trailer.
 	TrailerBytes int
 
-	program *Program
-	plan    *divide.Plan
-	ops     int      // of its function, with those of all bodies
-	scalars []string // the names of the elements of its logs
-	keeps   []bool   // by variable, whether the step returns it unchanged
+	program    *Program
+	plan       *divide.Plan
+	ops        int      // of its function, with those of all bodies
+	scalars    []string // the names of the elements of its logs
+	keeps      []bool   // by variable, whether the step returns it unchanged
+	assertions []string // as in program.Step
 
 	gradient []divide.Transfer // the last sums that are in Program.Windows, in their order
 	trailer  divide.Exchange   // the rest of the last exchange
 
 	prepare []*fast.Plan   // by stage
 	compute [][]*fast.Plan // by stage and variant
-	update  *fast.Plan     // its outputs are the variables that the step changes, and the logs
+	update  *fast.Plan     // its outputs are the variables that the step changes, the logs and the violations
 	results layout         // of these outputs
 	shared  layout
 	carried int      // the bytes at the start of shared that the update reads
@@ -53,7 +54,7 @@ func (s *Step) Microbatches() int { return len(s.plan.Microbatches) }
 
 // newStep divides a step, which has yet to be compiled.
 func (p *Program) newStep(described *program.Step) (*Step, error) {
-	s := &Step{Kind: described.Kind, BatchSize: described.BatchSize, program: p}
+	s := &Step{Kind: described.Kind, BatchSize: described.BatchSize, program: p, assertions: described.Assertions}
 	if err := s.divide(described); err != nil {
 		return nil, s.failure(err)
 	}
@@ -114,7 +115,13 @@ const longSum = 4096
 func (s *Step) splitLastExchange() {
 	last := s.plan.Stages[len(s.plan.Stages)-1].Exchange
 	s.trailer.Gathers = last.Gathers
-	changesWeights := s.slotsBehind(func(v *variable) bool { return v.Role == program.Trainable })
+	var weights []program.Value
+	for i := range s.program.variables {
+		if s.program.variables[i].Role == program.Trainable {
+			weights = append(weights, s.plan.Update.Function.Outputs[i])
+		}
+	}
+	changesWeights := s.slotsBehind(weights)
 	for _, sum := range last.Sums {
 		length := s.plan.Shared[sum.Whole].Len()
 		if s.Kind == program.Train && length > 0 && (changesWeights[sum.Whole] || length > longSum) {
@@ -125,14 +132,12 @@ func (s *Step) splitLastExchange() {
 	}
 }
 
-// slotsBehind marks the shared slots on which the next values of some variables depend.
-func (s *Step) slotsBehind(isWanted func(*variable) bool) []bool {
+// slotsBehind marks the shared slots on which some values of the update depend.
+func (s *Step) slotsBehind(values []program.Value) []bool {
 	f := s.plan.Update.Function
 	isNeeded := make([]bool, len(f.Shapes()))
-	for i := range s.program.variables {
-		if isWanted(&s.program.variables[i]) {
-			isNeeded[f.Outputs[i]] = true
-		}
+	for _, value := range values {
+		isNeeded[value] = true
 	}
 	end := len(isNeeded)
 	for _, op := range slices.Backward(f.Ops) {
@@ -168,7 +173,8 @@ func (s *Step) ownWindows() (windows []Window) {
 // compile completes a divided step. If its gradient does not suit the program's windows, the trailers carry that too.
 func (s *Step) compile() error {
 	hasLength := func(sum divide.Transfer, w Window) bool { return s.plan.Shared[sum.Whole].Len() == w.Hi-w.Lo }
-	if !slices.EqualFunc(s.gradient, s.program.Windows, hasLength) {
+	sums := s.program.Windows[:len(s.program.Windows)-len(s.program.guards)]
+	if !slices.EqualFunc(s.gradient, sums, hasLength) {
 		s.trailer.Sums, s.gradient = append(s.trailer.Sums, s.gradient...), nil
 	}
 	if err := s.measureMessages(); err != nil {

@@ -30,7 +30,7 @@ type Updater struct {
 type ParallelFor = func(n int, do func(i int))
 
 // Update replaces the state of start by the next one, and returns the logs in the order of Program.Scalars. Those that
-// the step lacks are NaN. The only error is ErrBound, which leaves the state unchanged.
+// the step lacks are NaN. An error leaves the state unchanged: ErrBound, a failed assertion, or spoiled weights.
 func (u *Updater) Update(s *Step, start Start, o Outcome, parallel ParallelFor) ([]float64, error) {
 	logs, err := u.update(s, start, o, parallel)
 	if err != nil {
@@ -44,6 +44,10 @@ func (u *Updater) update(s *Step, start Start, o Outcome, parallel ParallelFor) 
 	slots := make([]program.Tensor, len(s.plan.Shared))
 	s.shared.bind(slots, o.Carried)
 	s.readState(slots, start)
+	isFlagged := false
+	if s.gradient != nil {
+		o.Gradient, isFlagged = s.program.withNaNs(o.Gradient)
+	}
 	for i, sum := range s.gradient {
 		w := s.program.Windows[i]
 		slots[sum.Whole] = program.Tensor{Shape: s.plan.Shared[sum.Whole], Data: tensors.Bytes(o.Gradient[w.Lo:w.Hi])}
@@ -57,7 +61,13 @@ func (u *Updater) update(s *Step, start Start, o Outcome, parallel ParallelFor) 
 	if err := u.runner.run(s.update, operands(nil, s.plan.Update.Args, slots, nil), results); err != nil {
 		return nil, err
 	}
-	return s.storeState(start, slots, results, parallel), nil
+	if err := program.Violation(s.assertions, results); err != nil {
+		return nil, err
+	}
+	if isFlagged && s.spoilsWeights(results) {
+		return nil, errSpoiledWeights
+	}
+	return s.storeState(start, slots, results[:len(results)-len(s.assertions)], parallel), nil
 }
 
 // unpackTrailers sets the shared slots of the trailers. It adds in float64, in the order of the microbatches.

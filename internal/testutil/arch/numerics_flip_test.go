@@ -54,6 +54,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "TransparentImages", "IgnoredTransparency"},
 	{"dataset", "Transcripts/folders", "SplitsAsClasses"},
 	{"internal/engine/task", "AnOutputMustReach", "ClippedTargets"},
+	{"internal/engine/traced", "AnOlderRunKeepsItsWindows", "UnguardedGradients"},
 	{"job", "RunsOfVersion8", "IncompleteLiterals TaggedFieldsOnly"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
 	{"internal/data/tabular", "AFieldIsEncoded", "ImputedCheckboxes"},

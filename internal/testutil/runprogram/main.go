@@ -75,7 +75,10 @@ func run(o options) error {
 	if err != nil {
 		return err
 	}
-	return writeTensors(o.out, outputNames, outputs)
+	if err := program.Violation(step.Assertions, outputs); err != nil {
+		return err
+	}
+	return writeTensors(o.out, outputNames, outputs[:len(outputNames)])
 }
 
 func execute(f *program.Function, inputs []program.Tensor, isFast bool) ([]program.Tensor, error) {

@@ -7,4 +7,5 @@
     _prune, _loops            the operations that a step needs; the bounds of its loops
     _state, _file             the variables and their stored form; the JSON form
     _compare                  the differences between two steps
+    _check                    whether those between a program and its framework exceed rounding
 """

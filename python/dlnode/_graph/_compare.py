@@ -37,9 +37,10 @@ def constants(function: Json) -> set[tuple[str, str]]:
 def logging_state(step: Json, names: list[str], logged: list[int]) -> Json:
     """Return a train step that keeps the state, and logs the next values of the variables at some indices."""
     function, count = step["function"], len(names)
-    outputs = [*range(count), *function["outputs"][count:], *(function["outputs"][index] for index in logged)]
+    own_logs = function["outputs"][count : count + len(step["logs"])]
+    outputs = [*range(count), *own_logs, *(function["outputs"][index] for index in logged)]
     logs = [*step["logs"], *(STATE_LOG + names[index] for index in logged)]
-    return step | {"kind": "train", "logs": logs, "function": function | {"outputs": outputs}}
+    return step | {"kind": "train", "logs": logs, "assertions": [], "function": function | {"outputs": outputs}}
 
 
 def log_error(got: Any, wanted: Any) -> float:

@@ -15,12 +15,15 @@ from dlnode._json import Json
 
 VERSION = 1
 
+_LONGEST_MESSAGE = 500  # bytes
+
 
 class FileStep(NamedTuple):
     kind: str
     batch_size: int
     logs: list[str]
-    function: Function  # (state..., batch tensors...) → (next state..., logs...)
+    function: Function  # (state..., batch tensors...) → (next state..., logs..., violations...)
+    assertions: list[str]  # the message for each of the violations, a float32 scalar that must be 0
 
 
 def encode(state: Iterable[Entry], steps: Iterable[FileStep]) -> bytes:
@@ -34,7 +37,17 @@ def _variable(entry: Entry) -> Json:
 
 
 def _step(step: FileStep) -> Json:
-    return {"kind": step.kind, "batch_size": step.batch_size, "logs": step.logs, "function": _function(step.function)}
+    fields = {"kind": step.kind, "batch_size": step.batch_size, "logs": step.logs}
+    assertions = [_printable(message, number) for number, message in enumerate(step.assertions)]
+    return fields | _without_zeros({"assertions": assertions}) | {"function": _function(step.function)}
+
+
+def _printable(message: str, number: int) -> str:
+    """Return a message within the format's limits. The number keeps it distinct if it must be changed."""
+    if message.isprintable() and len(message.encode()) <= _LONGEST_MESSAGE:
+        return message
+    printable = "".join(character if character.isprintable() else " " for character in message)
+    return f"{printable.encode()[:_LONGEST_MESSAGE].decode(errors='ignore')} ({number})"
 
 
 def _function(function: Function) -> Json:

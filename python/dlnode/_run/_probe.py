@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from dlnode._graph._file import as_text
-from dlnode._graph._state import WEIGHT_ROLES, Arrays, Entry, decoded, encoded, stored_name
+from dlnode._graph._state import Arrays, Entry, decoded, encoded, stored_name
 from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
@@ -18,32 +18,37 @@ from dlnode._run._tensors import load_arrays, save_arrays
 
 
 class Stepped(NamedTuple):
-    weights: Arrays  # after the step
+    state: Arrays  # after the step, without the empty variables
     logs: Arrays
-    plan: Json  # of the batch, as from `dlnode job plan`
 
 
-def run_step(
-    directory: Path, file: bytes, entries: Sequence[Entry], state: Arrays, batch: Sequence[Any], machines: int = 1
-) -> Stepped:
+def plan_step(directory: Path, file: bytes, machines: int) -> Json:
+    """Return the plan for the batch of a program with one train step, as `dlnode job plan` does. No step is run."""
+    return _probe(directory, file, f"--machines={machines}")
+
+
+def run_step(directory: Path, file: bytes, entries: Sequence[Entry], state: Arrays, batch: Sequence[Any]) -> Stepped:
     """Run a program with one train step in a new directory. Raise TranslationError if dlnode rejects the program."""
     directory.mkdir(parents=True)
     entries = [entry for entry in entries if state[entry.name].size]
     inputs = {stored_name(entry): encoded(entry, state[entry.name]) for entry in entries}
     inputs |= {f"batch/{i}": _stored(tensor) for i, tensor in enumerate(batch) if tensor.size}
     save_arrays(directory / "inputs.safetensors", inputs)
+    _probe(directory, file, "inputs.safetensors", "results.safetensors")
+    results = load_arrays(directory / "results.safetensors")
+    after = {entry.name: decoded(entry, results[stored_name(entry)]) for entry in entries}
+    logs = {name.removeprefix("log/"): array for name, array in results.items() if name.startswith("log/")}
+    return Stepped(after, logs)
+
+
+def _probe(directory: Path, file: bytes, *arguments: str) -> Json:
     (directory / "program").write_bytes(as_text(file))
     try:
-        files = "program", "inputs.safetensors", "results.safetensors"
-        plan = query(directory, "job", "probe", *files, f"--machines={machines}")
+        return query(directory, "job", "probe", "program", *arguments)
     except ProgramError as error:
         if error.returncode != INVALID_JOB:
             raise
         raise TranslationError(*str(error).splitlines()) from None
-    results = load_arrays(directory / "results.safetensors")
-    weights = {e.name: decoded(e, results[stored_name(e)]) for e in entries if e.role in WEIGHT_ROLES}
-    logs = {name.removeprefix("log/"): array for name, array in results.items() if name.startswith("log/")}
-    return Stepped(weights, logs, plan)
 
 
 def _stored(tensor: Any) -> Any:

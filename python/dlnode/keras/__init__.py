@@ -28,6 +28,7 @@ All of them may use these:
     _optimizer, _schedules    the learning rate and the step of an optimizer; its future rates
     _variables                Keras' variables as the tensors of a file
     _objects                  the names, replaced methods and arguments of Keras' objects
+    _attributes               the Python state that an eager step may read or change
     _versions                 the supported releases of Keras, and the rules of dlnode's earlier translations
     _private                  Keras' private names
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -75,6 +76,7 @@ class Request:
 
     # That a traced step reads, apart from the weights of the model and the variables of its optimizer.
     other_variables: list[Any] = field(default_factory=list)
+    eager_steps: Callable[[], Any] | None = None  # traces them with the present Python state, if Keras would read that
 
     @property
     def data(self) -> list[Data]:

@@ -131,7 +131,7 @@ def _divide_work(request: Request) -> None:
     callbacks, optimizer, epochs = request.callbacks, request.model.optimizer, request.epochs
     scheduler, plateau = callbacks.scheduler, callbacks.plateau
     epochs.is_fed = request.training.is_fed
-    request.other_variables = []  # until a step is traced
+    request.other_variables, request.eager_steps = [], None  # until a step is traced
     if _optimizer.has_rate_variable(optimizer):
         if scheduler and (epochs.is_fed or not _schedules.is_foreseeable(scheduler, optimizer, epochs.numbers)):
             callbacks.leave_to_python(scheduler)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -9,37 +10,40 @@ from dlnode._graph._functions import TYPES, UNSUPPORTED, Builder, Function, Op, 
 from dlnode._graph._prune import pruned
 from dlnode._graph._random import Generator
 from dlnode._graph.hlo import _complex, _dynamic, _rules, _special
+from dlnode._graph.hlo._dialect import Dialect, stream_of
 from dlnode._graph.hlo._module import Array, Instruction, Module
 
 Tree = Any  # a leaf, or a list of trees, which is a tuple of HLO or a complex tensor
+Violations = dict[str, Value]  # by the message of an assertion, a float32 scalar that is 0 if the assertion holds
 
-_IDENTITIES = {"add-dependency", "copy", "opt-barrier", "reduce-precision"}
+_IDENTITIES = {"add-dependency", "copy", "opt-barrier"}
 _HALF_TYPES = {"float16", "bfloat16"}
 
 
 class Converter:
     """Converts the computations of a module. `origin_of` finds the origin in a name scope, or returns ""."""
 
-    def __init__(self, module: Module, origin_of: Callable[[str], str]) -> None:
+    def __init__(self, module: Module, origin_of: Callable[[str], str], dialect: Dialect) -> None:
         self.module = module
+        self.dialect = dialect
         self.origin_of = origin_of
         self.has_half_types = False  # whether a float16 or bfloat16 has become a float32
 
-    def entry(self) -> Function:
+    def entry(self) -> tuple[Function, Violations]:
         """Return the main function. Its last input and output are the key for random numbers without a seed."""
         return self.function(self.module.entry, "")
 
-    def function(self, computation: int, origin: str) -> Function:
-        """Return a computation as a function, with the key as its last input and output."""
+    def function(self, computation: int, origin: str) -> tuple[Function, Violations]:
+        """Return a computation as a function whose last input and output is the key, and its assertions."""
         parameters = _map(_new_value, self.module.computations[computation].parameters())
         key = Value("uint64", (3,))
         scope = _Scope(self, origin, key)
         outputs = _leaves(scope.inline(computation, parameters))
-        return Function([*_leaves(parameters), key], scope.b.ops, [*outputs, scope.generator.key])
+        return Function([*_leaves(parameters), key], scope.b.ops, [*outputs, scope.generator.key]), scope.violations
 
     def scalar_function(self, computation: int, origin: str) -> Function:
         """Return the function of a reduction or comparison, which has no key."""
-        function = self.function(computation, origin)
+        function, _ = self.function(computation, origin)
         return pruned(Function(function.inputs[:-1], function.ops, function.outputs[:-1]))
 
 
@@ -51,6 +55,9 @@ class _Scope:
         self.b = Builder(origin)
         self.generator = Generator(self.b, key)
         self.expansions: set[Op] = set()  # the operations that may be parts of special functions
+        self.violations: Violations = {}
+        self.draws: collections.Counter[str] = collections.Counter()  # by the name of a seeded random operation
+        self.drawn: dict[tuple[int, int, int], Value] = {}  # the keys, by stream, number of the draw, and size
 
     def inline(self, number: int, parameters: list[Tree]) -> Tree:
         """Append the operations of a computation, and return its result."""
@@ -105,13 +112,35 @@ class _Scope:
             return [self.b.constant(array, TYPES[array.dtype.name]) for array in _leaves(hlo.literal())]
         results = _leaves(_map(_new_value, hlo.shape))
         if hlo.opcode == "rng":
-            draw = self.generator.normal if hlo.is_normal() else self.generator.uniform
-            return [draw(args[0], args[1], results[0].shape)]
+            return [self._draw(hlo, args, results[0])]
+        dialect = self.converter.dialect
+        if hlo.opcode == "reduce-precision":
+            return [dialect.with_precision(self.b, hlo, arg) for arg in args]
         bodies = [self.converter.scalar_function(called, self.b.origin) for called in hlo.called]
         call = _rules.Call(hlo, args, results, bodies)
         if _complex.applies(call, operands):
             return _complex.convert(self.b, call, operands)
-        return _dynamic.convert(self.b, call) if _dynamic.applies(call) else _rules.convert(self.b, call)
+        call = dialect.operands(self.b, call)
+        results = _dynamic.convert(self.b, call) if _dynamic.applies(call) else _rules.convert(self.b, call)
+        found = dialect.violations(self.b, call, results[0])
+        self._add_violations({f"{self.b.origin}: {message}": count for message, count in found.items()})
+        return [dialect.result(self.b, call, result) for result in results]
+
+    def _draw(self, hlo: Instruction, limits: list[Value], like: Value) -> Value:
+        """Draw for `rng`. An operation repeats the key of an earlier one with the same stream and size."""
+        generator = self.generator
+        if (stream := stream_of(hlo)) is not None:
+            self.draws[hlo.scope] += 1
+            key = self.drawn.setdefault((stream, self.draws[hlo.scope], like.size), generator.key)
+            if key is not generator.key:
+                generator = Generator(self.b, key)
+        draw = generator.normal if hlo.is_normal() else generator.uniform
+        return draw(limits[0], limits[1], like.shape)
+
+    def _add_violations(self, violations: Violations) -> None:
+        for message, count in violations.items():
+            earlier = self.violations.get(message)
+            self.violations[message] = self.b.apply("add", earlier, count) if earlier else count
 
     def _require_types(self, hlo: Instruction, args: list[Value]) -> None:
         dtypes = [array.dtype for array in _leaves(hlo.shape)]
@@ -123,16 +152,23 @@ class _Scope:
             raise Unsupported(f"a bitcast to {dtypes[0]}")
 
     def _while(self, hlo: Instruction, state: list[Value]) -> list[Value]:
-        body, condition = (self.converter.function(called, self.b.origin) for called in hlo.called)
+        (body, violations), (condition, _) = (self.converter.function(called, self.b.origin) for called in hlo.called)
         if condition.outputs.pop() is not condition.inputs[-1]:
             raise Unsupported("tf.random in the condition of a loop")
         if any(value.lengths for value in [*state, *body.outputs]):
             raise _dynamic.unsupported("a loop over")
-        args = [*state, self.generator.key]
+        in_body = Builder(self.b.origin)
+        for count in violations.values():  # each is summed in a further element of the state
+            body.inputs.insert(-1, total := count.like())
+            body.outputs.insert(-1, in_body.apply("add", total, count))
+            condition.inputs.insert(-1, count.like())
+        body.ops += in_body.ops
+        args = [*state, *(self.b.constant(0, "float32") for _ in violations), self.generator.key]
         results = self.b.emit("while", args, [arg.like() for arg in args], [condition, body])
         is_invariant = [output is given for given, output in zip(body.inputs, body.outputs)]
         *after, self.generator.key = (arg if same else new for arg, new, same in zip(args, results, is_invariant))
-        return after
+        self._add_violations(dict(zip(violations, after[len(state) :])))
+        return after[: len(state)]
 
     def _conditional(self, hlo: Instruction, index: Value, operands: list[list[Value]]) -> list[Value]:
         """In HLO each branch has operands of its own, and a true predicate selects the first branch."""
@@ -141,7 +177,15 @@ class _Scope:
         lengths = [length for operand in _leaves(operands) for length in operand.lengths.values()]
         args = [*dict.fromkeys([*_leaves(operands), *lengths]), self.generator.key]
         branches = [self._branch(called, args, own) for called, own in zip(hlo.called, operands)]
-        return self._select(index, args, branches)
+        messages = list(dict.fromkeys(message for _, violations in branches for message in violations))
+        for branch, violations in branches:
+            in_branch = Builder(self.b.origin)
+            branch.outputs[-1:-1] = [violations.get(text) or in_branch.constant(0, "float32") for text in messages]
+            branch.ops += in_branch.ops
+        results = self._select(index, args, [branch for branch, _ in branches])
+        count = len(results) - len(messages)
+        self._add_violations(dict(zip(messages, results[count:])))
+        return results[:count]
 
     def _select(self, index: Value, args: list[Value], branches: list[Function]) -> list[Value]:
         """Append a conditional, and return its results but the key. A dynamic length is one more result."""
@@ -159,7 +203,7 @@ class _Scope:
             self.generator.key = results[count - 1]
         return results[: count - 1]
 
-    def _branch(self, computation: int, args: list[Value], own: list[Value]) -> Function:
+    def _branch(self, computation: int, args: list[Value], own: list[Value]) -> tuple[Function, Violations]:
         """Return a function of the operands of all branches, and of the key, which is the last of `args`."""
         inputs = {arg: arg.like() for arg in args}
         for arg in own:
@@ -168,7 +212,7 @@ class _Scope:
         shapes = self.converter.module.computations[computation].parameters()
         scope = _Scope(self.converter, self.b.origin, inputs[args[-1]])
         outputs = _leaves(scope.inline(computation, _map(lambda _: inputs[next(remaining)], shapes)))
-        return Function(list(inputs.values()), scope.b.ops, [*outputs, scope.generator.key])
+        return Function(list(inputs.values()), scope.b.ops, [*outputs, scope.generator.key]), scope.violations
 
 
 def _new_value(array: Array) -> Value:

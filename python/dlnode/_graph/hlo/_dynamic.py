@@ -27,6 +27,10 @@ _ELEMENTWISE = {*_rules.ELEMENTWISE, *_rules.FORMULAS, "compare", "convert"}
 _AWARE_OF_LENGTHS = """Cumprod Cumsum CumulativeLogsumexp Pad PadV2 Slice StridedSlice StridedSliceGrad
     XlaDynamicUpdateSlice XlaKeyValueSort""".split()
 
+# These pad or cut an operand whose largest possible length is not that of the other one, and then restore its length.
+_AWARE_OF_LENGTHS += """Add AddV2 Div DivNoNan Equal Greater GreaterEqual Less LessEqual LogicalAnd LogicalOr Maximum
+    Minimum Mul NotEqual Pow RealDiv SquaredDifference Sub""".split()
+
 
 def unsupported(use: str) -> Unsupported:
     return Unsupported(
@@ -97,7 +101,7 @@ def _with_lengths(b: Builder, x: Value, lengths: Lengths) -> Value:
     return copy
 
 
-def _masked(b: Builder, x: Value, lengths: Lengths, fill: Value | int) -> Value:
+def masked(b: Builder, x: Value, lengths: Lengths, fill: Value | int) -> Value:
     """Replace the elements beyond some lengths."""
     filler = fill if isinstance(fill, Value) else b.constant(fill, x.dtype)
     for axis, size in lengths.items():
@@ -264,7 +268,7 @@ def _pad(b: Builder, call: Call) -> _Outcome:
     if any(padding[axis]["interior"] for axis in changed):
         raise unsupported("the gradient of a strided slice of")
     longer = {axis: b.apply("add", x.lengths[axis], padding[axis]["low"] + padding[axis]["high"]) for axis in changed}
-    return [_masked(b, x, changed, fill), fill], x.lengths | longer
+    return [masked(b, x, changed, fill), fill], x.lengths | longer
 
 
 def _reduce_window(b: Builder, call: Call) -> _Outcome:
@@ -275,20 +279,20 @@ def _reduce_window(b: Builder, call: Call) -> _Outcome:
     is_aligned = all(window[axis]["stride"] == 1 and call.results[0].shape[axis] == x.shape[axis] for axis in x.lengths)
     if len(call.results) > 1 or not is_aligned:
         raise unsupported("pooling along")
-    return [_masked(b, x, x.lengths, initial), initial], x.lengths
+    return [masked(b, x, x.lengths, initial), initial], x.lengths
 
 
 def _reduce(b: Builder, call: Call) -> _Outcome:
     x, axes = call.args[0], call.hlo.axes()
     initial = call.args[len(call.results)]
-    return [_masked(b, x, _along(x, axes), initial), *call.args[1:]], _renumbered(x, _others(x, axes))
+    return [masked(b, x, _along(x, axes), initial), *call.args[1:]], _renumbered(x, _others(x, axes))
 
 
 def _dot(b: Builder, call: Call) -> _Outcome:
     (left, right), axes = call.args, call.hlo.dot_axes()
     summed = _renumbered(left, axes["left_sum"]) | _renumbered(right, axes["right_sum"])
     args = [
-        _masked(b, x, {axes[side][i]: size for i, size in summed.items()}, 0)
+        masked(b, x, {axes[side][i]: size for i, size in summed.items()}, 0)
         for x, side in ((left, "left_sum"), (right, "right_sum"))
     ]
     from_left = [*axes["left_batch"], *_others(left, axes["left_batch"] + axes["left_sum"])]
@@ -307,13 +311,18 @@ def _gather(_: Builder, call: Call) -> _Outcome:
 
 def _scatter(b: Builder, call: Call) -> _Outcome:
     """An index beyond the length is moved out of range, so that its update is dropped."""
-    indexing, vector_axis = call.hlo.indexing()
+    indexing, _ = call.hlo.indexing()
     if len(call.args) != 3 or _along(call.args[2], indexing["window_axes"]) and not call.args[0].lengths:
         raise unsupported("this scatter of")
     x, indices, updates = call.args
+    return [x, masked(b, indices, used_indices(call), np.iinfo(indices.dtype).max), updates], x.lengths
+
+
+def used_indices(call: Call) -> Lengths:
+    """Return the lengths within which the indices of a scatter are valid and have an update."""
+    (_, indices, updates), (indexing, vector_axis) = call.args, call.hlo.indexing()
     outer = zip(_others(indices, [vector_axis]), _others(updates, indexing["window_axes"]))
-    lengths = indices.lengths | {own: updates.lengths[theirs] for own, theirs in outer if theirs in updates.lengths}
-    return [x, _masked(b, indices, lengths, np.iinfo(indices.dtype).max), updates], x.lengths
+    return indices.lengths | {own: updates.lengths[theirs] for own, theirs in outer if theirs in updates.lengths}
 
 
 _RULES: dict[str, Callable[[Builder, Call], _Outcome]] = {

@@ -93,12 +93,20 @@ class Instruction:
         """Return the name of the function that a custom call runs."""
         return _text(self.proto.custom_call_target)
 
+    def has_effect(self) -> bool:
+        """Report whether a custom call must run even if nothing reads its results."""
+        return bool(self.proto.custom_call_has_side_effect)
+
     def is_normal(self) -> bool:
         """Report whether `rng` draws from the normal distribution, and not from the uniform one."""
         return bool(self.proto.distribution == _NORMAL_DISTRIBUTION)
 
     def takes_largest(self) -> bool:
         return bool(self.proto.largest)
+
+    def precision(self) -> tuple[int, int]:
+        """Return the bits of the exponent and of the mantissa that reduce-precision keeps."""
+        return int(self.proto.exponent_bits), int(self.proto.mantissa_bits)
 
     def fourier_kind(self) -> str:
         return _FOURIER_KINDS[int(self.proto.fft_type)]

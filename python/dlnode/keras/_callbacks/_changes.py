@@ -8,7 +8,7 @@ from typing import Any
 import keras
 import numpy as np
 
-from dlnode.keras import _optimizer, _private
+from dlnode.keras import _attributes, _optimizer, _private
 from dlnode.keras._arguments import Request
 
 # The kinds of changes, as messages name them. Each argument with data is a further one.
@@ -16,6 +16,7 @@ WEIGHTS = "the weights"
 RATE = "the learning rate"
 OPTIMIZER = "the optimizer"
 VARIABLES = "a variable"
+ATTRIBUTES = "a Python attribute"
 TRAINABLE = "which layers are trainable"
 
 
@@ -87,7 +88,14 @@ class Watch:
     def _settings(self) -> dict[str, Any]:
         optimizer = self.model.optimizer
         compiled = optimizer, _private.given_rate(optimizer), _private.loss_tracker(self.model)
-        return {OPTIMIZER: list(map(_Identity, compiled)), TRAINABLE: list(map(id, self.model.trainable_variables))}
+        trainable = list(map(id, self.model.trainable_variables))
+        return {OPTIMIZER: list(map(_Identity, compiled)), TRAINABLE: trainable, ATTRIBUTES: self._python_state()}
+
+    def _python_state(self) -> Any:
+        """Only an eager step reads Python's attributes again. A trace shows which of them matter."""
+        if self.request.eager_steps:
+            return self.request.eager_steps()
+        return _attributes.Settings(self.model) if self.model.run_eagerly else None
 
     def _checksums(self) -> dict[str, list[Any]]:
         return {data.name: list(map(_checksum, data.source.parts())) for data in self.request.data if data.source}

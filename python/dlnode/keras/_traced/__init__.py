@@ -13,8 +13,9 @@ Begin with _job, which has these parts:
       _effects                  Python code that draws random numbers, or differs from call to call
       _state                    the variables, with their names and roles
     _logs                     the logs of a step, from the values of the job
+    _eager                    whether a callback has changed the Python state that a step reads
     _stored                   those variables as the tensors of a checkpoint
-    _check, _probe            the comparison with Keras on the first batch
+    _check, _probe            the comparison with Keras on the first samples
     _resuming                 whether a stored run belongs to this fit
 
 All of them may use _private, which has the private names of Keras and its backends.

@@ -33,6 +33,7 @@ def capture(
     test_batch: Batch | None = None,
     seed: int = 0,
     front: Front | None = None,
+    follows_kernels: bool = True,
 ) -> Captured:
     """Trace the train_step and test_step of a compiled model.
 
@@ -43,13 +44,15 @@ def capture(
         train_sizes: The batch sizes for which train_step is traced.
         test_sizes: The batch sizes for which test_step is traced.
         test_batch: Like `batch`, if the validation data has another form.
-        seed: The seed of the random operations that have none, such as those of tf.random.
+        seed: The seed of the random operations that have none, such as those of tf.random. The present state
+            counts too, so that a second fit draws other numbers.
         front: The leading layers whose results the batches have in place of x.
+        follows_kernels: As in Step.
 
     Raises:
         TranslationError: With each layer or function that cannot be traced.
     """
-    tracer = Tracer(model, front)
+    tracer = Tracer(model, front, follows_kernels)
     kinds = ("train", batch, train_sizes), ("test", test_batch or batch, test_sizes)
     refusals, steps = Refusals(), []
     for kind, example, sizes in kinds:
@@ -62,8 +65,8 @@ def capture(
 class Tracer:
     """Traces the steps of one model with Keras' backend."""
 
-    def __init__(self, model: Any, front: Front | None) -> None:
-        self.model, self.front = model, front
+    def __init__(self, model: Any, front: Front | None, follows_kernels: bool) -> None:
+        self.model, self.front, self.follows_kernels = model, front, follows_kernels
         self.backend = _backend()
         self.origins = Origins(self.backend.named_scope)
 
@@ -77,7 +80,8 @@ class Tracer:
             dtype = self.dtype(array)
             return keras.KerasTensor((size, *array.shape[1:]) if has_rows else tuple(array.shape), dtype)
 
-        return Step(self.model, kind, keras.tree.map_structure(symbolic, _data(batch)), self.origins, self.front)
+        data = keras.tree.map_structure(symbolic, _data(batch))
+        return Step(self.model, kind, data, self.origins, self.front, self.follows_kernels)
 
     def lower(self, step: Step) -> Lowered:
         """Build what is missing, and return the function of a step. Raises TranslationError."""
@@ -87,7 +91,7 @@ class Tracer:
                 self.backend.build(step)
             lowered = _lower.lower(self.backend, step)
             if self.backend.runs_eagerly(self.model):
-                _effects.require_same(lowered, _lower.lower(self.backend, step))
+                _effects.require_constant(lowered, lambda: _lower.lower(self.backend, step))
         return lowered
 
     def dtype(self, array: Any) -> str:
@@ -120,6 +124,7 @@ class Captured:
 
         self.key = Held("the generator of tf.random", _random.first_key(seed))
         if any(step.draws_without_seed for step in steps):
+            self.key.assign(_random.first_key(seed + (self.state.checksum() << 32)))
             self.state.add("seed", self.key)
         found = (pair for step in steps for pair in _lower.large_constants(step.function))
         self.constants = {digest: Held(f"a constant of {op.origin}", op.attributes["data"]) for digest, op in found}

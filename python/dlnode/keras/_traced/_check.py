@@ -1,72 +1,70 @@
-"""Compares one traced step on a real batch with that of Keras, before anything is trained."""
+"""Compares the traced steps with those of Keras on real samples, before anything is trained."""
 
 from __future__ import annotations
 
-import statistics
-from collections.abc import Collection
+import json
+import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import keras
 import numpy as np
 
+from dlnode._graph._check import Outcome
 from dlnode._graph._loops import STATED_BOUND
 from dlnode._json import Json
 from dlnode._refusals import TranslationError, warn
-from dlnode._run._probe import run_step
+from dlnode._run._probe import plan_step, run_step
+from dlnode.keras._data._batches import Batch, rows
 from dlnode.keras._data._differences import warn_of_unknown_length
-from dlnode.keras._traced._probe import probe
+from dlnode.keras._traced._capture import Captured
+from dlnode.keras._traced._probe import Probe, probe
 
 if TYPE_CHECKING:
     from dlnode.keras._traced._job import Tracing
 
-# Of the relative errors. Rounding moves a value across the kink of a ReLU or a maximum now and then, and a deep network
-# with normalizations amplifies that.
-_TOLERANCES = {"logs": 2e-3, "gradients": 0.05, "state": 0.05}
-
-# One such value disturbs the gradients of all earlier layers, and a sum whose terms cancel, as for a bias, far more
-# than the others. So if the median error is small, a single gradient may have a multiple of it, up to a limit.
-_SMALL_MEDIAN = 0.02
-_TIMES_MEDIAN = 20
-_LARGEST_TOLERANCE = 0.15
+_FEW_SAMPLES = 8
 
 
 def check_traced(t: Tracing, directory: Path, machines: int) -> Json:
-    """Raise TranslationError unless both agree. Return the plan of the batch, as `dlnode job plan` does."""
-    expected = probe(t.captured, t.example)
-    losses = [value for name, value in expected.logs.items() if name == "loss"]
-    if not all(np.isfinite(loss).all() for loss in losses):
-        raise ValueError("the loss of the first batch is not finite")
-    entries = t.captured.state.entries
-    weights, logs, plan = run_step(directory, expected.file, entries, expected.state, expected.tensors, machines)
-    if not expected.is_repeatable:
-        warn("the step has a random operation whose numbers dlnode cannot repeat, so it is not compared with Keras")
-        return plan
-
-    errors = expected.errors(expected.state | weights, logs)
-    for group, tolerance in (_TOLERANCES | {"gradients": gradient_tolerance(errors["gradients"].values())}).items():
-        for label, error in errors[group].items():
-            is_compared = group != "logs" or "loss" in label  # rounding may move a sample across a metric's threshold
-            if is_compared and not error <= tolerance:
-                versions = f"This is Keras {keras.__version__} with {keras.backend.backend()}"
-                what = f"{label} differs from that of Keras by {error:.2g} of its size"
-                raise TranslationError(f"the check on the first batch: {what}. {versions}")
-    return plan
+    """Raise TranslationError unless all steps agree. Return the plan of the batch, as `dlnode job plan` does."""
+    directory.mkdir(parents=True)
+    for kind, batch in t.examples.items():
+        if not _agrees_on_few(t.captured, kind, batch, directory):
+            _compare(t.captured, kind, probe(t.captured, batch, kind), directory)
+    file = t.file | {"steps": [t.step("train", t.example.size)]}
+    return plan_step(directory, json.dumps(file).encode(), machines)
 
 
-def gradient_tolerance(errors: Collection[float]) -> float:
-    """Return the relative error that each gradient may have, given those of all."""
-    median = statistics.median_low(errors) if errors else 0
-    widened = min(_TIMES_MEDIAN * median, _LARGEST_TOLERANCE) if median < _SMALL_MEDIAN else 0
-    return max(_TOLERANCES["gradients"], widened)
+def _agrees_on_few(captured: Captured, kind: str, batch: Batch, directory: Path) -> bool:
+    """Report whether the first samples of a batch settle the check, which then needs little time and memory.
+
+    A step may need its whole batch: it may have a fixed size, or take pairs or indices from it. It then fails on a part
+    in any way, or has no finite loss. That says nothing about the step, and the whole batch decides.
+    """
+    if batch.size <= _FEW_SAMPLES or not batch.is_even:
+        return False
+    try:
+        few = probe(captured, rows(batch, 0, _FEW_SAMPLES), kind)
+        _compare(captured, kind, few, directory)
+    except (TranslationError, *captured.tracer.backend.STEP_ERRORS):
+        return False
+    return bool(np.isfinite(few.reference.outcome.logs.get("loss", 0)).all())
+
+
+def _compare(captured: Captured, kind: str, prepared: Probe, directory: Path) -> None:
+    file, tensors, reference = prepared
+    with tempfile.TemporaryDirectory(dir=directory) as scratch:
+        stepped = run_step(Path(scratch) / kind, file, captured.state.entries, reference.before, tensors)
+    if what := reference.disagreement(Outcome(reference.before | stepped.state, stepped.logs)):
+        versions = f"This is Keras {keras.__version__} with {keras.backend.backend()}"
+        raise TranslationError(f"the check on the first batch: {what} from that of Keras' {kind}_step. {versions}")
 
 
 def warn_of_tracing(t: Tracing) -> None:
     captured = t.captured
     if captured.is_mixed_precision:
         warn("dlnode ignores the policy of mixed precision, and trains in float32")
-    if captured.is_eager and t.callbacks.has_custom_code:
-        warn("dlnode traces the step once, so it does not see the Python attributes that a callback changes later")
     for origin in captured.stated_bounds:
         warn(f"dlnode cannot tell how long a loop in {origin} runs, and fails after {STATED_BOUND} iterations")
     warn_of_unknown_length(t)

@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import random
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import numpy as np
 
 from dlnode._graph._functions import Op
 from dlnode._graph._prune import all_ops
-from dlnode._refusals import TranslationError
+from dlnode._refusals import TranslationError, require
+from dlnode.keras import _attributes
 from dlnode.keras._traced._lower import Lowered
 
-_CHANGING = (
-    "its Python code gives another computation in each step. "
-    "Draw random numbers with keras.random, and keep counters in variables"
-)
+_REMEDY = "Draw random numbers with keras.random, and keep counters in variables"
+_CHANGING = f"its Python code gives another computation in each step. {_REMEDY}"
 
 
 @contextlib.contextmanager
@@ -30,8 +29,26 @@ def restoring_generators() -> Iterator[None]:
         np.random.set_state(numpy)
 
 
-def require_same(first: Lowered, second: Lowered) -> None:
-    """Refuse a step whose Python code has an effect in each call, which a trace would freeze."""
+def require_constant(first: Lowered, trace_again: Callable[[], Lowered]) -> None:
+    """Refuse a step whose Python code has an effect in each call, which a trace would freeze.
+
+    Two equal traces do not prove that it has none: a counter or a coin may decide only every tenth step.
+    """
+    before = _attributes.snapshot(first.step.model) | _generators()
+    second = trace_again()
+    after = _attributes.snapshot(first.step.model) | _generators()
+    _require_same(first, second)
+    for name in before:
+        reason = f"it changes {name} in each step, but the nodes do not run its Python code. {_REMEDY}"
+        require(after.get(name, before[name]) == before[name], f"{first.step.method}: {reason}")
+
+
+def _generators() -> dict[str, str]:
+    numpy = [np.asarray(part).tolist() for part in np.random.get_state()]
+    return {"the generator of Python's random": repr(random.getstate()), "the generator of numpy.random": repr(numpy)}
+
+
+def _require_same(first: Lowered, second: Lowered) -> None:
     signatures = {_signature(op) for op in all_ops(first.function)}
     ops = list(all_ops(second.function))
     changed = [op for op in ops if _signature(op) not in signatures]

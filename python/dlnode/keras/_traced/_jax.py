@@ -7,11 +7,24 @@ from collections.abc import Callable
 from typing import Any
 
 import jax
+import keras
 import numpy as np
 
+from dlnode._graph.hlo._dialect import Dialect
+from dlnode._graph.hlo._module import Module
+from dlnode._refusals import TranslationError
 from dlnode.keras._private import build as build_symbolically
 from dlnode.keras._traced import _crop, _private
-from dlnode.keras._traced._step import Logs, Step, Trace, flat_logs
+from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs
+
+STEP_ERRORS = ()
+
+_DIALECT = Dialect(narrows=True, selects_by_masks=True)
+
+# The check runs a step once, on a few samples, so the time to compile it matters more than its speed.
+_QUICK_COMPILATION = {"xla_backend_optimization_level": 0, "xla_llvm_disable_expensive_passes": True}
+
+_CALLBACK = "a callback such as jax.debug.print runs Python, which the nodes lack. Remove it, or log the value"
 
 
 def named_scope(name: str) -> Any:
@@ -32,6 +45,10 @@ def runs_eagerly(model: Any) -> bool:
 
 def dense(gradient: Any) -> Any:
     return gradient
+
+
+def filled(gradient: Any, row: Any) -> Any:
+    return jax.numpy.broadcast_to(row.astype(gradient.dtype), gradient.shape)
 
 
 def context() -> Any:
@@ -55,14 +72,31 @@ def trace(step: Step) -> Trace:
         tensors = [*map(_private.held_value, variables), *step.tensors]
         lowered = pure.jit().lower(*(jax.ShapeDtypeStruct(tensor.shape, tensor.dtype) for tensor in tensors))
         if len(pure.touched) == len(variables):
-            return Trace(lowered.compiler_ir("hlo").as_serialized_hlo_module_proto(), variables, pure.logs)
+            hlo = lowered.compiler_ir("hlo").as_serialized_hlo_module_proto()
+            _refuse_callbacks(step, hlo)
+            return Trace(hlo, variables, pure.logs, _DIALECT if step.follows_kernels else Dialect(), lowered=lowered)
         variables = pure.touched
 
 
-def run(step: Step, variables: list[Any], arrays: list[Any]) -> tuple[list[Any], Logs]:
-    pure = _PureStep(step, variables)
-    results = [np.asarray(result) for result in pure.jit()(*map(_private.held_value, variables), *arrays)]
-    return results[: len(variables)], dict(zip(pure.logs, results[len(variables) :]))
+def _refuse_callbacks(step: Step, hlo: bytes) -> None:
+    """Refuse also the callbacks without a result, which the converter would omit."""
+    if b"callback" not in hlo:
+        return
+    instructions = (one for part in Module(hlo).computations.values() for one in part.instructions)
+    for call in instructions:
+        if call.opcode == "custom-call" and "callback" in call.target() and call.has_effect():
+            raise TranslationError(f"{step.origins.of(call.scope) or step.method}: {_CALLBACK}")
+
+
+def runnable(step: Step, trace: Trace) -> Runnable:
+    compiled = trace.lowered.compile(_QUICK_COMPILATION)
+    dtypes = [_private.held_value(variable).dtype for variable in trace.variables]
+
+    def run(values: list[Any], arrays: list[Any]) -> tuple[list[Any], Logs]:
+        results = list(map(np.asarray, compiled(*map(np.asarray, values, dtypes), *arrays)))
+        return results[: len(values)], dict(zip(trace.logs, results[len(values) :]))
+
+    return run
 
 
 class _PureStep:
@@ -83,7 +117,7 @@ class _PureStep:
             for variable, value in zip(self.variables, args):
                 variable.assign(value)
             state = tuple([variable.value for variable in group] for group in groups)
-            with _private.intercepted_seeds(_philox_key), _crop.static_size(), step.running() as more_logs:
+            with _private.intercepted_seeds(self._key), _crop.static_size(), step.running() as more_logs:
                 with step.argument(args[len(self.variables) :]) as data:
                     logs, state = getattr(step.model, step.method)(state, data)
             for group, values in zip(groups, state):
@@ -92,6 +126,17 @@ class _PureStep:
             logs = step.final_logs(flat_logs(logs))  # only now, since a log may be a variable itself
             self.logs = [*logs, *more_logs]
             return [*(variable.value for variable in self.variables), *logs.values(), *more_logs.values()]
+
+    def _key(self, draw_seed: Callable[[Any], Any], seed: Any) -> Any:
+        """Give a generator a key whose numbers take one rng-bit-generator, and not many rounds of Threefry.
+
+        Any other seed keeps the numbers of Keras. It may be the same in each call, and the model may rely on them.
+        """
+        key = draw_seed(seed)
+        may_be_fixed = self.step.follows_kernels and not (seed is None or isinstance(seed, keras.random.SeedGenerator))
+        if may_be_fixed or jax.dtypes.issubdtype(key.dtype, jax.dtypes.prng_key):
+            return key
+        return jax.random.wrap_key_data(jax.numpy.resize(key, 4), impl="unsafe_rbg")
 
 
 def _groups(step: Step) -> list[list[Any]]:
@@ -103,11 +148,3 @@ def _groups(step: Step) -> list[list[Any]]:
 
 def _distinct(variables: list[Any]) -> list[Any]:
     return list({id(variable): variable for variable in variables}.values())
-
-
-def _philox_key(draw_seed: Callable[[Any], Any], seed: Any) -> Any:
-    """Return a key whose numbers take one rng-bit-generator, and not many rounds of Threefry in integer operations."""
-    key = draw_seed(seed)
-    if jax.dtypes.issubdtype(key.dtype, jax.dtypes.prng_key):
-        return key
-    return jax.random.wrap_key_data(jax.numpy.resize(key, 4), impl="unsafe_rbg")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import hashlib
 import json
 import math
@@ -30,6 +31,7 @@ from dlnode.keras._data._source import SEVERAL_SHAPES, Source
 from dlnode.keras._traced import _check, _obstacles, _resuming
 from dlnode.keras._traced._batches import for_step
 from dlnode.keras._traced._capture import capture, keeps_float64
+from dlnode.keras._traced._eager import EagerSteps
 from dlnode.keras._traced._front import Front, find_front
 from dlnode.keras._traced._logs import Logs
 from dlnode.keras._traced._stored import initial_tensors, stored_tensors
@@ -62,15 +64,11 @@ class Tracing(Converted):
         self.samples = Samples([batch.arrays for batch in (self.examples.values() if has_one_shape else [self.example])])
         self._require_feeds(has_one_shape)
 
-        sizes = [self.example.size], [test.size] if test else []
-        self.captured = capture(self.model, self.example, *sizes, test, self._seed(), self.front)
-        self.file = json.loads(self.captured.file)
-        self.steps = {(step["kind"], step["batch_size"]): step for step in self.file["steps"]}  # of the job
-        self.further: dict[tuple[str, Form], bytes] = {}  # the program that each form of a fed batch brings, if any
+        self.trace(follows_kernels=True)
         self.step_types: dict[Any, Any] = {}  # in which a step receives an array, by the type of that
         self.step_logs = Logs(self.file["steps"])
         self.job_scalars = self.step_logs.names
-        self.checked_plan: Json = {}  # of the check's batch
+        self.checked_plan: Json = {}  # of a whole batch
         self.scalars = {
             prefix + key: prefix + key
             for kind, prefix in (("train", ""), ("test", "val_"))
@@ -79,13 +77,24 @@ class Tracing(Converted):
         }
 
         entries = self.captured.state.entries
-        self.tensors = stored_tensors(self.captured.state, [entry for entry in entries if entry.role in WEIGHT_ROLES])
         request.other_variables = self._other_variables()
+        request.eager_steps = EagerSteps(self.captured, self.examples) if self.captured.is_eager else None
         with refusals.about("the learning rate"):
             is_written = any(entry.is_learning_rate and entry.name in self._changed() for entry in entries)
             require(not (is_written and self.callbacks.sets_rate), "both the step and a callback set it")
         self.add_callback_fields(refusals)
         refusals.check()
+
+    def trace(self, follows_kernels: bool) -> None:
+        """Trace the steps for whole batches."""
+        test = self.examples.get("test")
+        sizes = [self.example.size], [test.size] if test else []
+        self.captured = capture(self.model, self.example, *sizes, test, self._seed(), self.front, follows_kernels)
+        self.file = json.loads(self.captured.file)
+        self.steps = {(step["kind"], step["batch_size"]): step for step in self.file["steps"]}  # of the job
+        self.further: dict[tuple[str, Form], bytes] = {}  # the program that each form of a fed batch brings, if any
+        state = self.captured.state
+        self.tensors = stored_tensors(state, [entry for entry in state.entries if entry.role in WEIGHT_ROLES])
 
     def _require_storable(self) -> None:
         if self.training.augment:
@@ -117,8 +126,8 @@ class Tracing(Converted):
                 raise NeedsFeed(f"Keras computes {custom or 'the first layers'} on each batch", is_validation)
 
     def _seed(self) -> int:
-        """Return the seed of the random operations that have none. A second fit must draw other numbers."""
-        text = f"{_private.seed()} {_optimizer.iterations(self.model.optimizer)} {self.epochs.numbers.start}"
+        """Return the seed of the random operations that have none."""
+        text = f"{_private.seed()} {self.epochs.numbers.start}"
         return int.from_bytes(hashlib.sha256(text.encode()).digest()[:6], "big")
 
     def _other_variables(self) -> list[Any]:
@@ -132,7 +141,8 @@ class Tracing(Converted):
     # The comparison with Keras
 
     def check(self, directory: Path, machines: int) -> None:
-        self.checked_plan = _check.check_traced(self, directory, machines)
+        if self.captured.tracer.follows_kernels:  # a stored run is resumed after the check of today's steps
+            self.checked_plan = _check.check_traced(self, directory, machines)
 
     def warn(self) -> None:
         _check.warn_of_tracing(self)
@@ -318,7 +328,13 @@ class Tracing(Converted):
         return _resuming.key(self, job, sizing)
 
     def as_of(self, version: int) -> Converted | None:
-        return self if version == _resuming.HASHED_PROGRAMS else None
+        """The steps are traced again as they were then, since the constants and the results must be the same."""
+        if version != _resuming.HASHED_PROGRAMS:
+            return None
+        older = copy.copy(self)
+        older.trace(follows_kernels=False)
+        older.expect_sizes(*({size for kind, size in self.steps if kind == own} for own in ("train", "test")))
+        return older
 
     def has_arguments_of(self, run: Run, key: str, job: Json, sizing: Sizing) -> bool:
         if run.version == _resuming.HASHED_PROGRAMS:

@@ -38,7 +38,8 @@ _VALUE_ERRORS = re.compile(
 class Lowered(NamedTuple):
     step: Step
     trace: Trace
-    function: Function  # (variables..., batch tensors..., key) → (variables..., logs..., key)
+    function: Function  # (variables..., batch tensors..., key) → (variables..., logs..., violations..., key)
+    assertions: list[str]  # the messages of the violations
     is_mixed_precision: bool
     stated_bounds: list[str]  # the origins of the loops without a derived bound
 
@@ -83,15 +84,16 @@ def lower(backend: Backend, step: Step) -> Lowered:
     for variable in trace.variables:
         reason = f"the variable {variable.name} is complex. Keep its real and imaginary parts in two variables"
         require("complex" not in str(variable.dtype), f"{step.method}: {reason}")
-    converter = Converter(Module(trace.hlo), step.origins.of)
-    entry = converter.entry()
+    converter = Converter(Module(trace.hlo), step.origins.of, trace.dialect)
+    entry, violations = converter.entry()
 
     shapes = [tuple(tensor.shape) for tensor in [*trace.variables, *step.tensors]]
     inputs = len(shapes)
     is_aligned = [value.shape for value in entry.inputs[:inputs]] == shapes
     require(is_aligned, f"{step.method}: the backend has given it parameters other than the variables and the batch")
     outputs = len(trace.variables) + len(trace.logs)
-    function = pruned(Function(entry.inputs, entry.ops, [*entry.outputs[:outputs], entry.outputs[-1]]))
+    results = [*entry.outputs[:outputs], *violations.values(), entry.outputs[-1]]
+    function = pruned(Function(entry.inputs, entry.ops, results))
     require(not any(output.lengths for output in function.outputs), f"{step.method}: {_DYNAMIC_LOG}")
     reasons = [_refusal(op, step) for op in all_ops(function) if op.code == UNSUPPORTED]
     if reasons:
@@ -101,7 +103,7 @@ def lower(backend: Backend, step: Step) -> Lowered:
     function.inputs = [*entry.inputs[:inputs], entry.inputs[-1]]
 
     is_mixed_precision = step.is_mixed_precision or converter.has_half_types
-    return Lowered(step, trace._replace(hlo=b""), function, is_mixed_precision, bound_loops(function))
+    return Lowered(step, trace._replace(hlo=b""), function, list(violations), is_mixed_precision, bound_loops(function))
 
 
 def _refusal(op: Op, step: Step) -> str:
@@ -135,7 +137,8 @@ def connect(lowered: Lowered, state: State, key: Held, constants: Mapping[bytes,
     ops = [_reading(op, replaced) for op in function.ops if op.results[0] not in replaced]
     outputs = [replaced.get(output, output) for output in [*outputs, *function.outputs[count:-1]]]
     connected = Function([*inputs, *function.inputs[count:-1]], ops, outputs)
-    return FileStep(lowered.step.kind, size_of(lowered.step.tensors), lowered.trace.logs, connected)
+    step = lowered.step
+    return FileStep(step.kind, size_of(step.tensors), lowered.trace.logs, connected, lowered.assertions)
 
 
 def _reading(op: Op, replaced: dict[Value, Value]) -> Op:

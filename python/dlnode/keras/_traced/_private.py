@@ -184,6 +184,15 @@ def raw_operations(group: str) -> Any:
     return importlib.import_module(f"tensorflow.python.ops.gen_{group}")
 
 
+def intercepted_operations(replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
+    """Intercept the function that adds each operation to a graph, given its type, its name and its arguments.
+
+    That returns the structure of the results, whether the operation is stateful, the operation, and the results.
+    """
+    library = importlib.import_module("tensorflow.python.framework.op_def_library")
+    return intercepted(library, "_apply_op_helper", replacement)
+
+
 def intercepted_sparse_ctc(replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
     """Intercept the function through which each version of tf.nn.ctc_loss computes the loss of sparse labels."""
     return intercepted(importlib.import_module("tensorflow.python.ops.ctc_ops"), "_ctc_loss_impl", replacement)

@@ -1,23 +1,22 @@
-"""The check before training: one step on a real batch, which Keras and a traced program must compute alike.
+"""Prepares the check before training: one whole step on real samples, which Keras and a program must compute alike.
 
 Adam turns the rounding error of a tiny gradient into a whole step, so trained weights cannot be compared. In a probe
-the optimizers change nothing, and the gradients that they get become logs. So a later part of the step, such as the
-second half of a GAN's, has the same weights on both sides.
+the gradients become logs, and the optimizers get a fixed pattern in their place. So both sides update their weights
+from equal gradients, and a later part of the step, such as the second half of a GAN's, has the same weights.
 """
 
 from __future__ import annotations
 
 import contextlib
-import dataclasses
-import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any, NamedTuple
 
 import keras
 import numpy as np
 
-from dlnode._graph._compare import log_error, norm, relative_error, state_error
+from dlnode._graph._check import GRADIENT, Outcome, Reference
 from dlnode._graph._state import Arrays
+from dlnode._refusals import require
 from dlnode.keras._private import optimized_variables
 from dlnode.keras._traced import _lower, _private
 from dlnode.keras._traced._capture import Batch, Captured
@@ -25,87 +24,55 @@ from dlnode.keras._traced._effects import restoring_generators
 from dlnode.keras._traced._state import State
 from dlnode.keras._traced._step import Backend, Logs
 
-GRADIENT = "gradient:"  # begins the name of a log that is a gradient; the variable's name follows
-
 _NESTED_RATE = 0.01  # of the plain gradient descent that replaces an optimizer within a loop or branch
-_SHARE_OF_ALL = 0.01  # a smaller part of the whole gradient is compared as if it had this size
+_PATTERN = 0.3, -0.1, 0.45, -0.35, 0.15  # of the gradient that an optimizer gets, along its last axis
+_MOMENT = 0.02  # replaces moments of 0, which would hide their rates of decay
+
+_UNREPEATABLE = "dlnode cannot repeat its random numbers, and so cannot check it. Draw with keras.random or tf.random"
 
 
-@dataclasses.dataclass
-class Probe:
-    """A program with one train step, and what Keras computes for it.
-
-    Attributes:
-        file: The program. It has the state of the captured one.
-        state: The state before the step.
-        tensors: The batch.
-        next_state: The state after the step, in Keras.
-        logs: The logs and gradients, in Keras.
-        labels: For messages, a description of each name in `next_state` and `logs`.
-        is_repeatable: False if the step has a random operation whose numbers Keras and the program do not share.
-    """
-
-    file: bytes
-    state: Arrays
-    tensors: list[Any]
-    next_state: Arrays
-    logs: Arrays
-    labels: dict[str, str]
-    is_repeatable: bool
-
-    def errors(self, next_state: Mapping[str, Any], logs: Mapping[str, Any]) -> dict[str, dict[str, float]]:
-        """Return the relative errors of the program's results: for "logs", "gradients" and "state", by label.
-
-        The state has moving statistics, and weights that the step changes without an optimizer. Metrics count samples
-        beyond a threshold, so rounding may change a log other than a loss by the share of a sample.
-        """
-        gradients = [name for name in self.logs if name.startswith(GRADIENT)]
-        whole = math.hypot(*(norm(self.logs[name]) for name in gradients))
-        found: dict[str, dict[str, float]] = {"logs": {}, "gradients": {}, "state": {}}
-        for name, wanted in self.logs.items():
-            if name in gradients:
-                scale = max(norm(wanted), _SHARE_OF_ALL * whole)
-                found["gradients"][self.labels[name]] = relative_error(logs[name], wanted, scale)
-            else:
-                found["logs"][self.labels[name]] = log_error(logs[name], wanted)
-        for name, wanted in self.next_state.items():
-            found["state"][self.labels[name]] = state_error(next_state[name], wanted, self.state[name])
-        return found
+class Probe(NamedTuple):
+    file: bytes  # a program with the captured state and one train step, also for the probe of a test step
+    tensors: list[Any]  # the batch
+    reference: Reference
 
 
-def probe(captured: Captured, batch: Batch) -> Probe:
-    """Run one train_step in Keras, and trace the same computation. All variables keep their values."""
+def probe(captured: Captured, batch: Batch, kind: str = "train") -> Probe:
+    """Run one step in Keras, and trace the same computation. All variables keep their values."""
     tracer, state = captured.tracer, captured.state
     tensors = captured.tensors(batch)
-    step = tracer.step("train", batch, len(tensors[0]))
+    step = tracer.step(kind, batch, len(tensors[0]))
     step.watch = lambda: _Recorder(tracer.backend, state).recording()
-    step.gives_final_logs = False
     with restoring_generators():
         lowered = _lower.lower(tracer.backend, step)
-    variables = lowered.trace.variables
+    trace = lowered.trace
+    require(trace.unrepeatable is None, f"{trace.unrepeatable or step.method}: {_UNREPEATABLE}")
+    with restoring_generators(), _lower.refusing(step):
+        function = tracer.backend.runnable(step, trace)
+    step.kind = "train"
     file = captured.encode([lowered])
+    entries = [state.entries[state.indices[id(variable)]] for variable in trace.variables]
+
+    def run(before: Arrays) -> Outcome:
+        values, logs = function([before[entry.name] for entry in entries], tensors)
+        return Outcome({entry.name: np.asarray(value, entry.dtype) for entry, value in zip(entries, values)}, logs)
 
     before = state.read()
-    with restoring_generators():
-        values, logs = tracer.backend.run(step, variables, tensors)
-    entries = [state.entries[state.indices[id(variable)]] for variable in variables]
-    compared = [(entry, value) for entry, value in zip(entries, values) if entry.role in ("trainable", "weight")]
-    next_state = {entry.name: np.asarray(value, entry.dtype) for entry, value in compared}
-
-    labels = {name: name for name in logs}
-    for entry in state.entries:
-        labels[entry.name] = f"{entry.label} ({entry.name})"
-        labels[GRADIENT + entry.name] = f"the gradient of {labels[entry.name]}"
-    return Probe(file, before, tensors, next_state, logs, labels, lowered.trace.is_repeatable)
+    for entry in entries:
+        if entry.role == "optimizer" and entry.dtype == "float32" and entry.shape and not before[entry.name].any():
+            before[entry.name][...] = _MOMENT
+    compared = [entry for entry in entries if entry.role != "metric"]  # the logs show the metrics
+    return Probe(file, tensors, Reference(compared, before, run, run(before)))
 
 
 class _Recorder:
-    """Stands in for all optimizers during one trace of a step."""
+    """Stands before all optimizers during one trace of a step."""
 
     def __init__(self, backend: Backend, state: State) -> None:
         self.backend, self.state = backend, state
         self.top = backend.context()
         self.gradients: Logs = {}
+        self.is_updating = False  # whether an optimizer runs, which may call others
 
     @contextlib.contextmanager
     def recording(self) -> Iterator[Logs]:
@@ -114,30 +81,50 @@ class _Recorder:
         with stateful, stateless, self.backend.fixed_noise():
             yield self.gradients
 
-    def _apply(self, _: Callable[..., Any], optimizer: Any, grads: Any, trainable_variables: Any = None) -> None:
-        variables = _weights_of(optimizer) if trainable_variables is None else trainable_variables
+    def _apply(self, original: Callable[..., Any], optimizer: Any, grads: Any, trainable_variables: Any = None) -> Any:
+        if self.is_updating:
+            return original(optimizer, grads, trainable_variables)
+        variables = _weights_of(optimizer) if trainable_variables is None else list(trainable_variables)
+        if self.backend.context() == self.top:
+            with self._updating(variables, grads) as patterns:
+                return original(optimizer, patterns, None if trainable_variables is None else variables)
         for variable, gradient in zip(variables, grads):
-            if (change := self._record(variable, gradient)) is not None:
-                variable.assign_sub(keras.ops.cast(change, variable.dtype))
+            if gradient is not None:
+                variable.assign_sub(self._nested_change(gradient, variable))
+        return None
 
     def _stateless_apply(
-        self, _: Any, optimizer: Any, optimizer_variables: Any, grads: Any, trainable_variables: Sequence[Any]
-    ) -> tuple[list[Any], Any]:
-        changes = map(self._record, _weights_of(optimizer), grads)
-        weights = [old if change is None else old - change for old, change in zip(trainable_variables, changes)]
-        return weights, optimizer_variables
+        self, original: Any, optimizer: Any, optimizer_variables: Any, grads: Any, trainable_variables: Sequence[Any]
+    ) -> Any:
+        if self.is_updating:
+            return original(optimizer, optimizer_variables, grads, trainable_variables)
+        if self.backend.context() == self.top:
+            with self._updating(_weights_of(optimizer), grads) as patterns:
+                return original(optimizer, optimizer_variables, patterns, trainable_variables)
+        pairs = zip(trainable_variables, grads)
+        return [old if g is None else old - self._nested_change(g, old) for old, g in pairs], optimizer_variables
 
-    def _record(self, variable: Any, gradient: Any) -> Any:
-        """Log a gradient, and return None. No log can leave a loop or branch; there, return a change of the weight."""
-        if gradient is None:
-            return None
-        gradient = keras.ops.cast(self.backend.dense(gradient), "float32")
+    @contextlib.contextmanager
+    def _updating(self, variables: Iterable[Any], gradients: Iterable[Any]) -> Iterator[list[Any]]:
+        """Log some gradients, and yield their replacements."""
+        patterns = [None if g is None else self._recorded(variable, g) for variable, g in zip(variables, gradients)]
+        self.is_updating = True
+        try:
+            yield patterns
+        finally:
+            self.is_updating = False
+
+    def _recorded(self, variable: Any, gradient: Any) -> Any:
         own = self.backend.identity(variable) if isinstance(variable, keras.Variable) else variable
-        if id(own) not in self.state.indices or self.backend.context() != self.top:
-            return _NESTED_RATE * gradient
-        name = GRADIENT + self.state.entries[self.state.indices[id(own)]].name
-        self.gradients[name] = self.gradients[name] + gradient if name in self.gradients else gradient
-        return None
+        if id(own) in self.state.indices:
+            name = GRADIENT + self.state.entries[self.state.indices[id(own)]].name
+            dense = keras.ops.cast(self.backend.dense(gradient), "float32")
+            self.gradients[name] = self.gradients[name] + dense if name in self.gradients else dense
+        return self.backend.filled(gradient, np.resize(_PATTERN, tuple(variable.shape)[-1:]))
+
+    def _nested_change(self, gradient: Any, weight: Any) -> Any:
+        """No log can leave a loop or branch, so there the change of the weight shows the gradient."""
+        return _NESTED_RATE * keras.ops.cast(self.backend.dense(gradient), weight.dtype)
 
 
 def _weights_of(optimizer: Any) -> list[Any]:

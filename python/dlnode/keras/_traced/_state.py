@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import zlib
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -54,6 +55,14 @@ class State:
     def read(self) -> Arrays:
         """Return copies of the present values."""
         return {entry.name: np.array(entry.variable.numpy(), entry.dtype, order="C") for entry in self.entries}
+
+    def checksum(self) -> int:
+        """Return a number that changes with any step that trains. The metrics do not count."""
+        checksum = 0
+        for entry in self.entries:
+            if entry.role != "metric":
+                checksum = zlib.crc32(np.ascontiguousarray(entry.variable.numpy(), entry.dtype).tobytes(), checksum)
+        return checksum
 
     def assign_entry(self, entry: Entry, array: Any) -> None:
         entry.variable.assign(np.array(array, self._dtype(entry.variable)).reshape(entry.shape))

@@ -9,12 +9,14 @@ from typing import Any, NamedTuple, Protocol
 
 import keras
 
+from dlnode._graph.hlo._dialect import Dialect
 from dlnode._refusals import require
 from dlnode.keras._private import is_built_in
 from dlnode.keras._traced import _private
 from dlnode.keras._traced._origins import Origins
 
 Logs = dict[str, Any]
+Runnable = Callable[[list[Any], list[Any]], tuple[list[Any], Logs]]  # (variables, batch) → (next variables, logs)
 
 
 def _no_logs() -> contextlib.AbstractContextManager[Logs]:
@@ -40,8 +42,8 @@ class Step:
     data: Any  # the batch, with a KerasTensor for each array
     origins: Origins
     front: Front | None
+    follows_kernels: bool  # otherwise HLO is taken as it is, as in the stored runs of version 2
     watch: Callable[[], contextlib.AbstractContextManager[Logs]] = _no_logs  # surrounds the call, and adds logs
-    gives_final_logs: bool = True  # otherwise exactly those that the method returns
     is_mixed_precision: bool = False  # set by a call that meets a policy of 16 bits
 
     @property
@@ -84,7 +86,7 @@ class Step:
 
     def final_logs(self, logs: Logs) -> Logs:
         """Return the logs that Keras reports if the epoch or evaluation ends with this step."""
-        if not self.gives_final_logs or is_built_in(getattr(self.model, self.method)):
+        if is_built_in(getattr(self.model, self.method)):
             return logs
         results = flat_logs(self.model.get_metrics_result())
         return results if results.keys() == logs.keys() else logs
@@ -118,11 +120,15 @@ class Trace(NamedTuple):
     hlo: bytes
     variables: list[Any]  # as Backend.identity returns them
     logs: list[str]
-    is_repeatable: bool = True  # whether Backend.run draws the same random numbers
+    dialect: Dialect
+    unrepeatable: str | None = None  # the origin of an operation for which the framework draws other random numbers
+    lowered: Any = None  # the backend's own form, if it can run that
 
 
 class Backend(Protocol):
     """The module of a backend."""
+
+    STEP_ERRORS: tuple[type[Exception], ...]  # with which a Runnable rejects a batch
 
     def named_scope(self, name: str) -> Any:
         """Return a context manager that adds a name to the metadata of operations."""
@@ -139,11 +145,14 @@ class Backend(Protocol):
     def dense(self, gradient: Any) -> Any:
         """Return a gradient as an ordinary tensor. That of an embedding may be sparse."""
 
+    def filled(self, gradient: Any, row: Any) -> Any:
+        """Return a gradient of the same form, sparse or not, which repeats an array along its last axis."""
+
     def context(self) -> Any:
         """Return an object that compares equal only within the same function, loop body or branch of a trace."""
 
     def fixed_noise(self) -> contextlib.AbstractContextManager[None]:
-        """Let `trace` and `run` draw equal random numbers, if need be from other distributions."""
+        """Let `trace` and `runnable` draw equal random numbers, if need be from other distributions."""
 
     def build(self, step: Step) -> None:
         """Create the variables that `model.fit` creates before its first step."""
@@ -151,5 +160,5 @@ class Backend(Protocol):
     def trace(self, step: Step) -> Trace:
         """Trace a step. No variable changes its value."""
 
-    def run(self, step: Step, variables: list[Any], arrays: list[Any]) -> tuple[list[Any], Logs]:
-        """Run a step in the framework. Return the next values of the variables, which keep theirs, and the logs."""
+    def runnable(self, step: Step, trace: Trace) -> Runnable:
+        """Return a function that runs a traced step in the framework, on arrays. The variables keep their values."""

@@ -9,11 +9,25 @@ from typing import Any
 
 import tensorflow as tf
 
+from dlnode._graph.hlo._dialect import Dialect
 from dlnode._refusals import TranslationError, first_sentence
 from dlnode.keras._private import is_built_in
 from dlnode.keras._traced import _crop, _private
-from dlnode.keras._traced._step import Logs, Step, Trace, flat_logs
-from dlnode.keras._traced._tensorflow import _ctc, _kernels, _noise, _recurrent, _slices, _substitutes, _unrolling
+from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs
+from dlnode.keras._traced._tensorflow import (
+    _assertions,
+    _ctc,
+    _edges,
+    _kernels,
+    _noise,
+    _recurrent,
+    _seeds,
+    _slices,
+    _substitutes,
+    _unrolling,
+)
+
+STEP_ERRORS = (tf.errors.OpError,)
 
 _IN_PYTHON = "{} runs Python, which the nodes lack. Write it with keras.ops or tf.*"
 _OBSTACLES = {
@@ -53,6 +67,12 @@ def dense(gradient: Any) -> Any:
     return tf.convert_to_tensor(gradient)
 
 
+def filled(gradient: Any, row: Any) -> Any:
+    if isinstance(gradient, tf.IndexedSlices) and gradient.values.shape.rank > 1:
+        return tf.IndexedSlices(filled(gradient.values, row), gradient.indices, gradient.dense_shape)
+    return tf.zeros_like(dense(gradient)) + tf.constant(row, gradient.dtype)
+
+
 def context() -> Any:
     return tf.compat.v1.get_default_graph()
 
@@ -66,10 +86,10 @@ def build(step: Step) -> None:
 
 
 def trace(step: Step) -> Trace:
-    function, logs = _function_for_xla(step)
+    function, logs, dialect = _function_for_xla(step)
     if not _unrolling.has_empty_array(_operations(function.graph)):
         try:
-            return _compiled(step, function, logs)
+            return _compiled(step, function, logs, dialect)
         except TranslationError as error:
             if _UNBOUNDED_LOOP not in str(error.__cause__):
                 raise
@@ -77,13 +97,32 @@ def trace(step: Step) -> Trace:
         return _compiled(step, *_function_for_xla(step))
 
 
-def _function_for_xla(step: Step) -> tuple[Any, list[str]]:
+def _function_for_xla(step: Step) -> tuple[Any, list[str], Dialect]:
     with _crop.static_size(), _ctc.in_plain_operations(), _recurrent.reading_once():
-        with _slices.installed(), _substitutes.installed(), _kernels.installed():
-            return _concrete_function(step, for_xla=True)
+        with _slices.installed(), _substitutes.installed(), _kernels.installed(), _as_in_fit(step) as dialect:
+            return *_concrete_function(step, for_xla=True), dialect
 
 
-def _compiled(step: Step, function: Any, logs: list[str]) -> Trace:
+@contextlib.contextmanager
+def _as_in_fit(step: Step) -> Iterator[Dialect]:
+    """Let XLA compute what `model.fit` does. That runs TensorFlow's own kernels, unless the model asks for XLA."""
+    if not step.follows_kernels:
+        yield Dialect()
+    elif _is_compiled(step):
+        yield Dialect(narrows=True, selects_by_masks=True)
+    else:
+        messages: list[str] = []
+        shares_streams = not runs_eagerly(step.model)  # eager operations with equal seeds continue one stream
+        with _assertions.marking(messages), _seeds.installed(shares_streams), _edges.installed():
+            invalid = _edges.invalid_integers()
+            yield Dialect(narrows=True, checks_indices=True, invalid_integers=invalid, assertions=messages)
+
+
+def _is_compiled(step: Step) -> bool:
+    return bool(step.model.jit_compile) and not runs_eagerly(step.model)
+
+
+def _compiled(step: Step, function: Any, logs: list[str], dialect: Dialect) -> Trace:
     _refuse_obstacles(step, function.graph)
     variables = _captured_variables(function)
 
@@ -102,19 +141,26 @@ def _compiled(step: Step, function: Any, logs: list[str]) -> Trace:
         hlo = compiled.experimental_get_compiler_ir(*specs)("hlo_serialized")
     except (ValueError, tf.errors.OpError) as error:
         raise TranslationError(*_compiler_obstacles(step, str(error))) from error
-    return Trace(hlo, variables, logs, not any(map(_noise.is_random, _operations(function.graph))))
+    unrepeatable = (step.origins.of(op.name) for op in _operations(function.graph) if _noise.is_unrepeatable(op))
+    return Trace(hlo, variables, logs, dialect, next(unrepeatable, None))
 
 
-def run(step: Step, variables: list[Any], arrays: list[Any]) -> tuple[list[Any], Logs]:
-    """Use TensorFlow's own kernels, as `model.fit` does on a CPU."""
-    function, logs = _concrete_function(step, for_xla=False)
-    saved = [(variable, variable.numpy()) for variable in function.variables]
-    try:
-        results = function(*map(tf.constant, arrays))
-        return [variable.numpy() for variable in variables], {name: log.numpy() for name, log in zip(logs, results)}
-    finally:
-        for variable, value in saved:
-            variable.assign(value)
+def runnable(step: Step, trace: Trace) -> Runnable:
+    """Use TensorFlow's own kernels, as `model.fit` does on a CPU, unless the model asks for XLA."""
+    function, logs = _concrete_function(step, for_xla=_is_compiled(step))
+
+    def run(values: list[Any], arrays: list[Any]) -> tuple[list[Any], Logs]:
+        saved = [(variable, variable.numpy()) for variable in function.variables]
+        try:
+            for variable, value in zip(trace.variables, values):
+                variable.assign(tf.cast(value, variable.dtype))
+            results = [result.numpy() for result in function(*map(tf.constant, arrays))]
+            return [variable.numpy() for variable in trace.variables], dict(zip(logs, results))
+        finally:
+            for variable, value in saved:
+                variable.assign(value)
+
+    return run
 
 
 def _concrete_function(step: Step, for_xla: bool) -> tuple[Any, list[str]]:

@@ -28,33 +28,38 @@ Arguments = dict[str, Any]  # of a raw operation, by name
 Draw = Callable[[Any], Any]  # returns numbers in [0, 1) of a shape
 
 
-def is_random(op: Any) -> bool:
-    """Report whether an operation draws numbers that XLA may not repeat."""
-    return op.type != _RAW_BITS and bool(_RANDOM.search(op.type))
+def draws(kind: str) -> bool:
+    """Report whether a type of operation gives random numbers, other than the raw bits on which all agree."""
+    return kind != _RAW_BITS and bool(_RANDOM.search(kind))
+
+
+def is_unrepeatable(op: Any) -> bool:
+    """Report whether a graph uses numbers of an operation that XLA may not repeat."""
+    return draws(op.type) and any(result.consumers() for result in op.outputs)
 
 
 @contextlib.contextmanager
 def fixed() -> Iterator[None]:
     """Let the numbers of each random operation depend only on how many came before it in the block."""
-    draws = 0
+    count = 0
 
     def draw(shape: Any) -> Any:
-        nonlocal draws
-        key, counter = tf.constant([draws], "uint64"), tf.zeros([2], "uint64")
-        draws += 1
+        nonlocal count
+        key, counter = tf.constant([count], "uint64"), tf.zeros([2], "uint64")
+        count += 1
         bits = getattr(tf.raw_ops, _RAW_BITS)(shape=shape, key=key, counter=counter, alg=_PHILOX, dtype="int32")
         return tf.cast(tf.bitwise.bitwise_and(bits, 2**_FRACTION_BITS - 1), "float32") * 2.0**-_FRACTION_BITS
 
     def loop(original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Give each iteration the numbers of the first, whether the body is traced once or unrolled."""
         call = inspect.signature(original).bind(*args, **kwargs)
-        body, draws_before = call.arguments["body"], None
+        body, count_before = call.arguments["body"], None
 
         def iteration(*state: Any) -> Any:
-            nonlocal draws, draws_before
-            if draws_before is None:
-                draws_before = draws
-            draws = draws_before
+            nonlocal count, count_before
+            if count_before is None:
+                count_before = count
+            count = count_before
             return body(*state)
 
         call.arguments["body"] = iteration
@@ -74,6 +79,9 @@ def _call(substitute: Callable[[Draw, Arguments], Any], draw: Draw, original: An
         return original(*args, **kwargs)
     arguments = inspect.signature(original).bind(*args, **kwargs)
     arguments.apply_defaults()
+    tensors = [value for value in arguments.arguments.values() if tf.is_tensor(value)]
+    if original.__name__.startswith("stateless") and all(map(_private.is_constant, tensors)):
+        return original(*args, **kwargs)  # both sides have the numbers of TensorFlow's kernel
     return substitute(draw, arguments.arguments)
 
 

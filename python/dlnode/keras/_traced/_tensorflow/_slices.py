@@ -41,7 +41,7 @@ def _slice(original: Callable[..., Any], input: Any, begin: Any, end: Any, strid
 
     starts, limits, steps = map(_entries, (begin, end, strides))
     ranges = 0  # a bit for each entry that is one
-    for i, axis in _sliced_axes(len(starts), options).items():
+    for i, axis in sliced_axes(len(starts), options).items():
         start = _private.constant_value(starts[i])
         has_static_length = x.shape.rank and x.shape[axis] is not None
         if not has_static_length and (start is None or start < 0):
@@ -88,7 +88,7 @@ def _range_along(strided_slice: Callable[..., Any], x: Any, axis: int, first: An
     )
 
 
-def _sliced_axes(count: int, options: dict[str, Any]) -> dict[int, int]:
+def sliced_axes(count: int, options: dict[str, Any]) -> dict[int, int]:
     """Return the axis for each entry of a subscript that has one. After an ellipsis, the axes are negative."""
     ellipsis = options["ellipsis_mask"].bit_length() - 1 if options["ellipsis_mask"] else count
     entries = [i for i in range(count) if i != ellipsis and not options["new_axis_mask"] >> i & 1]

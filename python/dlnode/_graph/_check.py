@@ -1,0 +1,129 @@
+"""Decides whether a program has computed the same step as the framework from which it was traced."""
+
+from __future__ import annotations
+
+import math
+import statistics
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import numpy as np
+
+from dlnode._graph._compare import log_error, norm, relative_error, state_error
+from dlnode._graph._state import WEIGHT_ROLES, Arrays, Entry
+
+GRADIENT = "gradient:"  # begins the name of a log that is a gradient; the variable's name follows
+
+# Of the relative errors. Rounding moves a value across the kink of a ReLU or a maximum now and then, and a deep network
+# with normalizations amplifies that.
+_TOLERANCES = {"logs": 2e-3, "gradients": 0.05, "small gradients": 0.5, "state": 0.05}
+
+# One such value disturbs the gradients of all earlier layers, and a sum whose terms cancel, as for a bias, far more
+# than the others. So if the median error is small, a single gradient may have a multiple of it, up to a limit.
+_SMALL_MEDIAN = 0.02
+_TIMES_MEDIAN = 20
+_LARGEST_TOLERANCE = 0.15
+
+# A smaller part of the whole gradient is compared twice: as if it had this size, and loosely by its own.
+_SHARE_OF_ALL = 0.01
+_NEGLIGIBLE_SHARE = 1e-5  # the second comparison takes a smaller part to have this size
+
+# Rounding alone may decide a result, such as an accuracy at a tie, or the gradient of a bias before a normalization.
+# The framework shows that itself, when its weights are disturbed by a few units in the last place.
+_DISTURBANCE = 1e-6
+_DISTURBED_PAIRS = 2
+_TIMES_DISTURBED = 5  # an error counts only if it exceeds this multiple of the effect
+
+Errors = dict[str, dict[str, float]]  # by the keys of _TOLERANCES, and then by the name of a log or variable
+
+
+class Outcome(NamedTuple):
+    """The results of a step."""
+
+    state: Arrays
+    logs: Arrays
+
+
+@dataclass
+class Reference:
+    """A step in its framework.
+
+    Attributes:
+        entries: The variables whose next values are compared.
+        before: The state before the step.
+        run: Computes the step for a state.
+        outcome: Its results for `before`.
+    """
+
+    entries: list[Entry]
+    before: Arrays
+    run: Callable[[Arrays], Outcome]
+    outcome: Outcome
+
+    def errors(self, got: Outcome) -> Errors:
+        """Return the relative errors of other results."""
+        logs = self.outcome.logs
+        whole = math.hypot(*(norm(logs[name]) for name in logs if name.startswith(GRADIENT)))
+        found: Errors = {group: {} for group in _TOLERANCES}
+        for name, wanted in logs.items():
+            if not name.startswith(GRADIENT):
+                found["logs"][name] = log_error(got.logs[name], wanted)
+                continue
+            size = norm(wanted)
+            found["gradients"][name] = relative_error(got.logs[name], wanted, max(size, _SHARE_OF_ALL * whole))
+            if size < _SHARE_OF_ALL * whole:
+                scale = max(size, _NEGLIGIBLE_SHARE * whole)
+                found["small gradients"][name] = relative_error(got.logs[name], wanted, scale)
+        for name in (entry.name for entry in self.entries):
+            found["state"][name] = state_error(got.state[name], self.outcome.state[name], self.before[name])
+        return found
+
+    def disagreement(self, got: Outcome) -> str | None:
+        """Describe the first result that rounding does not explain, if there is one."""
+        errors = self.errors(got)
+        tolerances = _TOLERANCES | {"gradients": gradient_tolerance(errors["gradients"].values())}
+        suspects = [(group, name) for group in errors for name in errors[group]]
+        suspects = [(group, name) for group, name in suspects if not errors[group][name] <= tolerances[group]]
+        for state in self._disturbed_states() if suspects else ():
+            effects = self.errors(self.run(state))
+            suspects = [(g, name) for g, name in suspects if not _explains(effects[g][name], errors[g][name])]
+            if not suspects:
+                break
+        if not suspects:
+            return None
+        group, name = suspects[0]
+        return f"{self._describe(group, name)} differs by {errors[group][name]:.2g} of its size"
+
+    def _disturbed_states(self) -> Iterator[Arrays]:
+        """Yield pairs with opposite changes, so that a value at a kink crosses it in one of them."""
+        generator = np.random.default_rng(0)
+        names = [entry.name for entry in self.entries if entry.role in WEIGHT_ROLES and entry.dtype == "float32"]
+        for _ in range(_DISTURBED_PAIRS):
+            changes = {name: _disturbance(generator, self.before[name]) for name in names}
+            for sign in 1, -1:
+                yield self.before | {name: self.before[name] + sign * change for name, change in changes.items()}
+
+    def _describe(self, group: str, name: str) -> str:
+        if group == "logs":
+            return f"the log {name}"
+        labels: Mapping[str, str] = {entry.name: f"{entry.label} ({entry.name})" for entry in self.entries}
+        variable = labels[name.removeprefix(GRADIENT)]
+        return f"the next value of {variable}" if group == "state" else f"the gradient of {variable}"
+
+
+def gradient_tolerance(errors: Collection[float]) -> float:
+    """Return the relative error that each gradient may have, given those of all."""
+    median = statistics.median_low(errors) if errors else 0
+    widened = min(_TIMES_MEDIAN * median, _LARGEST_TOLERANCE) if median < _SMALL_MEDIAN else 0
+    return max(_TOLERANCES["gradients"], widened)
+
+
+def _explains(effect: float, error: float) -> bool:
+    return math.isfinite(effect) and error <= _TIMES_DISTURBED * effect
+
+
+def _disturbance(generator: np.random.Generator, weight: np.ndarray) -> np.ndarray:
+    """Return a relative change of each element, or an absolute one for a weight of zeros, such as a new bias."""
+    sizes = np.nan_to_num(weight, posinf=0, neginf=0) if weight.any() else 1
+    return np.asarray(_DISTURBANCE * sizes * generator.uniform(-2, 2, weight.shape), "float32")

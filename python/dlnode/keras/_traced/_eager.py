@@ -1,0 +1,33 @@
+"""Tells whether a change of Python's state, such as an annealed attribute, has changed the steps of an eager model."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from dlnode._refusals import TranslationError
+from dlnode.keras import _attributes
+from dlnode.keras._traced._capture import Batch, Captured
+
+
+class EagerSteps:
+    """Returns a comparable form of the present steps. It traces them again only after some attribute has changed."""
+
+    def __init__(self, captured: Captured, examples: Mapping[str, Batch]) -> None:
+        self.captured, self.examples = captured, examples
+        self.attributes = _attributes.snapshot(captured.tracer.model)
+        self.steps: list[Any] = json.loads(captured.file)["steps"]
+
+    def __call__(self) -> list[Any]:
+        model = self.captured.tracer.model
+        if _attributes.snapshot(model) != self.attributes:
+            self.steps = [self._traced(kind, batch) for kind, batch in self.examples.items()]
+            self.attributes = _attributes.snapshot(model)
+        return self.steps
+
+    def _traced(self, kind: str, batch: Batch) -> Any:
+        try:
+            return json.loads(self.captured.further(kind, batch))["steps"][0]
+        except TranslationError as error:  # it has changed, and the next run reports the error if that persists
+            return error.parts

@@ -1,0 +1,230 @@
+"""The check of traced steps, and what a step keeps of its backend's behavior: assertions, seeds and edge cases."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import keras
+import numpy as np
+import pytest
+from captured import around, assert_same_gradients, capture, refusal, run
+from captured import floats as samples
+from common import assert_same_training, fit, floats, stack
+from dlnode._graph._check import Outcome
+from dlnode._graph._functions import Op
+from dlnode._graph._prune import all_ops
+from dlnode.keras import TranslationError
+from dlnode.keras._traced import _check, _lower, _probe
+from dlnode.keras._traced._stored import initial_arrays
+from keras import callbacks, layers, ops
+
+pytestmark = pytest.mark.traced
+needs_jax = pytest.mark.skipif(keras.backend.backend() != "jax", reason="needs KERAS_BACKEND=jax")
+
+
+class Scale(layers.Layer):  # type: ignore[misc]
+    """Its weight has a tiny share of the whole gradient."""
+
+    factor = 1.0
+
+    def build(self, shape: tuple[int, ...]) -> None:
+        self.offset = self.add_weight((), "ones")
+
+    def call(self, x: Any) -> Any:
+        return self.factor * x + 1e-4 * self.offset
+
+
+def spread(truth: Any, guess: Any) -> Any:
+    return ops.tanh(guess - truth)
+
+
+def regression(**arguments: Any) -> tuple[Any, dict[str, Any]]:
+    model = stack((3,), layers.Dense(2), Scale(), optimizer=keras.optimizers.Adam(0.01), **arguments)
+    data = {"x": floats(8, 3), "y": floats(8, 2) + 2, "validation_data": (floats(8, 3), floats(8, 2))}
+    return model, data | {"batch_size": 8, "shuffle": False}
+
+
+# Injected errors
+
+
+def in_the_optimizer(kind: str, op: Op) -> None:
+    if op.code == "sqrt" and op.origin == "Adam":
+        op.code = "abs"
+
+
+def in_the_test_step(kind: str, op: Op) -> None:
+    if kind == "test" and op.code == "subtract":
+        op.code = "add"
+
+
+def in_a_log(kind: str, op: Op) -> None:
+    if op.code == "tanh":
+        op.code = "sin"
+
+
+@pytest.mark.parametrize(
+    ("corrupt", "message"),
+    [
+        (in_the_optimizer, "the next value of .*kernel.* train_step"),
+        (in_the_test_step, "the log .* test_step"),
+        (in_a_log, "the log spread .* train_step"),
+    ],
+)
+def test_a_wrong_conversion_fails_the_check(
+    corrupt: Callable[[str, Op], None], message: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lower = _lower.lower
+
+    def wrongly(backend: Any, step: Any) -> Any:
+        lowered = lower(backend, step)
+        for op in all_ops(lowered.function):
+            corrupt(step.kind, op)
+        return lowered
+
+    monkeypatch.setattr(_lower, "lower", wrongly)
+    model, arguments = regression(metrics=[spread])
+    with pytest.raises(TranslationError, match=f"the check on the first batch: {message}"):
+        fit(model, **arguments)
+
+
+def test_a_small_gradient_with_the_wrong_sign_fails_the_check_but_rounding_does_not() -> None:
+    model = stack((3,), layers.Dense(4), layers.BatchNormalization(), layers.Dense(2), Scale())
+    batch = samples(3), samples(2) + 2, None
+    file, tensors, reference = _probe.probe(capture(model, batch), batch)
+    got = Outcome(*run(file, reference.before, tensors))
+    got.logs["gradient:trainable/1"] *= -1  # only rounding gives a gradient to a bias before a normalization
+    assert reference.disagreement(got) is None
+    got.logs["gradient:trainable/6"] *= -1
+    assert max(reference.errors(got)["gradients"].values()) < 0.05
+    assert f"the gradient of {model.layers[-1].offset.path}" in str(reference.disagreement(got))
+
+
+def test_a_metric_at_its_threshold_passes_the_check() -> None:
+    model = stack((3,), layers.Dense(1, "sigmoid", kernel_initializer="zeros"), metrics=["binary_accuracy"])
+    batch = samples(3), np.ones_like(samples(1)), None
+    file, tensors, reference = _probe.probe(capture(model, batch), batch)
+    got = Outcome(*run(file, reference.before, tensors))
+    assert got.logs["binary_accuracy"] == 0
+    assert reference.disagreement(got._replace(logs=got.logs | {"binary_accuracy": 1})) is None
+
+
+@pytest.mark.parametrize(("shape", "wanted"), [((-1, 3), [8]), ((32, 3), [8, 32])])
+def test_the_check_takes_a_few_samples_unless_the_step_needs_all(
+    shape: tuple[int, int], wanted: list[int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sizes = []
+
+    def counting(captured: Any, batch: Any, kind: str) -> Any:
+        sizes.append(batch.size)
+        return _probe.probe(captured, batch, kind)
+
+    monkeypatch.setattr(_check, "probe", counting)
+    model = stack((3,), Scale(), loss=lambda truth, guess: ops.square(ops.reshape(truth - guess, shape)))
+    fit(model, floats(32, 3), floats(32, 3))
+    assert sizes == wanted
+
+
+# Gradients that are not finite
+
+
+def test_a_loss_scale_optimizer_skips_a_batch_with_nan() -> None:
+    def program() -> Any:
+        optimizer = keras.optimizers.LossScaleOptimizer(keras.optimizers.SGD(0.1))
+        x, y = floats(24, 3), floats(24, 2)
+        y[12] = np.nan
+        return stack((3,), layers.Dense(2), optimizer=optimizer), {"x": x, "y": y, "batch_size": 8}
+
+    results = []
+    for function, more in (keras.Model.fit, {}), (fit, {"nodes": 2, "microbatch": 4}):
+        keras.utils.set_random_seed(1)
+        model, arguments = program()
+        function(model, **arguments, shuffle=False, verbose=0, **more)
+        results.append([*model.get_weights()[0].flat, float(model.optimizer.dynamic_scale)])
+    np.testing.assert_allclose(results[1], results[0], rtol=1e-4, equal_nan=False)
+
+
+# Python's state
+
+
+class Counter(Scale):
+    calls = 0
+
+    def call(self, x: Any) -> Any:
+        self.calls += 1
+        return -x if self.calls % 100 == 0 else x
+
+
+def rarely(x: Any) -> Any:
+    return -x if random.random() < 1e-9 else x
+
+
+@pytest.mark.parametrize(("make", "changed"), [(Counter, ".calls"), (lambda: layers.Lambda(rarely), "random")])
+def test_a_counter_or_a_coin_of_an_eager_step_is_refused(make: Callable[[], Any], changed: str) -> None:
+    model = stack((3,), layers.Dense(1), make(), run_eagerly=True)
+    assert f"{changed} in each step" in refusal(model, (samples(3), samples(1), None))
+
+
+@pytest.mark.parametrize(("attribute", "runs"), [("factor", 2), ("unread", 1)])
+def test_an_eager_step_follows_an_attribute(attribute: str, runs: int, tmp_path: Path) -> None:
+    def program() -> Any:
+        model, arguments = regression(run_eagerly=True)
+        hook = callbacks.LambdaCallback(on_epoch_end=lambda *_: setattr(model.layers[1], attribute, 0.5))
+        del arguments["shuffle"], arguments["validation_data"]
+        return model, arguments | {"callbacks": [hook]}
+
+    assert_same_training(program, dir=tmp_path)
+    assert len(list(tmp_path.glob("fit-*"))) == runs
+
+
+# Conversions
+
+
+def test_an_integer_seed_gives_the_numbers_of_keras() -> None:
+    class Draws(keras.Model):  # type: ignore[misc]
+        def train_step(self, *arguments: Any) -> Any:
+            return (draws(), arguments[0]) if len(arguments) > 1 else draws()
+
+    def draws() -> dict[str, Any]:
+        logs = {"normal": keras.random.normal((5,), seed=42), "integers": keras.random.randint((5,), 0, 99, seed=1)}
+        return logs | {"truncated": keras.random.truncated_normal((5,), seed=2)}
+
+    model, x = Draws(), samples(1)
+    model.compile()
+    model.built = True
+    captured = capture(model, (x, None, None))
+    _, logs = run(captured.file, initial_arrays(captured.state), [x])
+    for name, wanted in draws().items():
+        np.testing.assert_allclose(logs[name], wanted, rtol=1e-4)
+
+
+def test_short_integers_wrap_around() -> None:
+    def wrapped(x: Any) -> Any:
+        return x * ops.cast(ops.cast(ops.cast(x * 9999, "int32") // 999 * 999, "int16") * 77, "float32") / 999
+
+    assert_same_gradients(*around(wrapped))
+
+
+@needs_jax
+def test_jax_selects_by_a_mask_and_reduces_precision() -> None:
+    import jax
+
+    def function(x: Any) -> Any:
+        fixed = jax.lax.stop_gradient(x)
+        coarse = jax.lax.reduce_precision(fixed / 3, exponent_bits=3, mantissa_bits=2)
+        return x * coarse + jax.lax.log(fixed) * ops.cast(fixed > 0, "float32")
+
+    assert_same_gradients(*around(function))
+
+
+@needs_jax
+def test_a_callback_without_a_result_is_refused() -> None:
+    import jax
+
+    def watched(x: Any) -> Any:
+        jax.debug.callback(print, x)
+        return x
+
+    assert refusal(*around(watched, name="culprit")).startswith("Apply 'culprit': a callback")

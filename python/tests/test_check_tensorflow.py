@@ -1,0 +1,142 @@
+"""What a traced step keeps of TensorFlow's kernels, although XLA would drop it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+import keras
+import numpy as np
+import pytest
+from captured import around, assert_same_gradients, capture, floats, run
+from common import fit, stack
+from dlnode.keras import ProgramError, TranslationError
+from dlnode.keras._traced._stored import initial_arrays
+from keras import layers
+
+if keras.backend.backend() != "tensorflow":
+    pytest.skip("needs KERAS_BACKEND=tensorflow", allow_module_level=True)
+
+import tensorflow as tf
+from test_capture_tensorflow import Logger, assert_same_logs
+
+pytestmark = pytest.mark.traced
+
+TABLE = np.arange(4, dtype="float32")
+
+
+def asserted(i: Any) -> Any:
+    tf.debugging.assert_less(tf.cast(i, "float32"), 4.0, "too large")
+    return i
+
+
+def of_labels(i: Any) -> Any:
+    return tf.nn.sparse_softmax_cross_entropy_with_logits(i, tf.zeros((len(i), 4)))
+
+
+@pytest.mark.parametrize(
+    ("function", "message"),
+    [
+        (asserted, "an assertion has failed: too large"),
+        (lambda i: tf.debugging.check_numerics(1 / (4 - tf.cast(i, "float32")), "pole"), "pole: a tensor has NaN"),
+        (lambda i: tf.gather(TABLE, i), "an index is out of range, want one below 4"),
+        (lambda i: tf.gather_nd(np.eye(4), tf.stack([i * 0, 3 - i], 1)), "out of range"),
+        (lambda i: tf.gather(TABLE, i[i != 2] - 0), "out of range"),
+        (lambda i: tf.scatter_nd(i[:, None], i, [4]), "out of range"),
+        (lambda i: tf.math.unsorted_segment_sum(i, i - 1, 3), "out of range"),
+        (lambda i: tf.constant(TABLE)[i[-1]], "an index of a subscript is out of range"),
+        (of_labels, "a label is outside"),
+        (lambda i: tf.map_fn(asserted, i), "too large"),
+        (lambda i: tf.cond(i[0] > 0, lambda: tf.gather(i, i + 9), lambda: tf.gather(i[:4], i)), "one below 4"),
+    ],
+)
+def test_a_step_fails_where_tensorflow_does(function: Callable[[Any], Any], message: str) -> None:
+    valid, invalid = np.array([[0, 1, 2, 3, 0, 3], [0, 1, 2, 3, 0, 4]], "int32")
+    captured = capture(Logger(lambda i: {"sum": tf.reduce_sum(function(i))}), (valid, None, None))
+    state = initial_arrays(captured.state)
+    assert run(captured.file, state, [valid])[1]["sum"] == pytest.approx(float(tf.reduce_sum(function(valid))))
+    with pytest.raises(RuntimeError, match=message):
+        run(captured.file, state, [invalid])
+
+
+def test_an_index_beyond_an_embedding_ends_the_fit_with_its_layer(capfd: pytest.CaptureFixture[str]) -> None:
+    parts = layers.Embedding(5, 2, name="words"), layers.Flatten(), layers.Dense(1)
+    model = stack((1,), *parts, optimizer=keras.optimizers.Nadam())
+    x = np.arange(16)[:, None] // 3
+    with pytest.raises(ProgramError, match="step 1: Embedding 'words': an index is out of range"):
+        fit(model, x, x, batch_size=8, microbatch=2, shuffle=False)
+    assert "cannot be divided" not in capfd.readouterr().err
+
+
+def test_operations_with_equal_seeds_draw_equal_numbers_in_each_step() -> None:
+    def draws(_: Any) -> dict[str, Any]:
+        seeds = {"image": 7, "other": 1008, "none": None, "mask": 7}
+        return {name: tf.random.uniform([9], seed=seed) for name, seed in seeds.items()}
+
+    captured = capture(Logger(draws), (floats(), None, None))
+    state, first = run(captured.file, initial_arrays(captured.state), [floats()])
+    _, second = run(captured.file, state, [floats()])
+    assert np.array_equal(first["image"], first["mask"]) and np.array_equal(second["image"], second["mask"])
+    assert len({logs[name][0] for logs in (first, second) for name in logs}) == 6
+
+
+def test_a_constant_seed_gives_the_numbers_of_the_kernel() -> None:
+    def noisy(x: Any) -> Any:
+        return x * keras.random.gamma(x.shape, 2.0, seed=3) + tf.random.stateless_normal(tf.shape(x), [1, 2])
+
+    assert_same_logs(lambda x: {"noisy": noisy(x)}, (floats(2), None, None))
+    assert_same_gradients(*around(noisy))
+
+
+def test_a_model_with_optimizers_of_its_own_draws_other_noise_after_training() -> None:
+    model, x = Logger(lambda _: {"noise": tf.random.normal([]) + model.weight}), floats()
+    model.weight = tf.Variable(0.0)
+    keys = []
+    for value in 0, 0, 1:
+        model.weight.assign(value)
+        keys.append(capture(model, (x, None, None)).key.numpy()[0])
+    assert keys[0] == keys[1] != keys[2]
+
+
+def test_a_raw_random_operation_is_refused() -> None:
+    def loss(truth: Any, guess: Any) -> Any:
+        return (truth - guess) * tf.raw_ops.RandomUniform(shape=[1], dtype="float32")
+
+    with pytest.raises(TranslationError, match="the loss loss: dlnode cannot repeat its random numbers"):
+        fit(stack((2,), layers.Dense(1), loss=loss), floats(2), floats(1))
+
+
+def test_poles_and_invalid_casts_have_the_results_of_the_kernels() -> None:
+    def edges(x: Any) -> dict[str, Any]:
+        with tf.GradientTape() as tape:
+            tape.watch(x)
+            distance = tf.sqrt(x) ** 2
+        casts = tf.cast(tf.cast(x / x * 1e8**x, "int32"), "float32")
+        return {"gradient": tape.gradient(distance, x), "casts": casts}
+
+    assert_same_logs(edges, (np.arange(6, dtype="float32") % 3, None, None))
+
+
+def test_masked_tensors_keep_their_lengths() -> None:
+    def summaries(x: Any, mask: Any) -> dict[str, Any]:
+        with tf.GradientTape(persistent=True) as tape:
+            tape.watch(x)
+            kept = tf.boolean_mask(x, mask > 0)
+            products = tf.matmul(kept, kept, transpose_b=True)
+            parts = {
+                "ones_like": tf.ones_like(kept) * tf.reduce_sum(kept),
+                "eye": tf.eye(tf.shape(kept)[0]) * tf.reduce_sum(kept),
+                "diag": tf.linalg.diag(kept[:, 0]),
+                "tensor_diag": tf.linalg.tensor_diag(kept[:, 0]),
+                "diag_part": tf.linalg.diag_part(products),
+                "diag_part of a tall matrix": tf.linalg.diag_part(kept),
+                "trace": tf.linalg.trace(products),
+            }
+            means = {name: tf.reduce_mean(tf.cos(part)) for name, part in parts.items()}
+        gradients = {f"gradient of {name}": tf.convert_to_tensor(tape.gradient(means[name], x)) for name in parts}
+        is_largest = x == tf.reduce_max(x, 1, keepdims=True)
+        margins = x[is_largest] - tf.reduce_max(tf.reshape(x[~is_largest], (-1, 2)), 1)
+        return means | gradients | {"margin": tf.reduce_mean(margins)}
+
+    masks = [np.random.permutation(np.arange(6) < count).astype("float32") for count in (6, 4, 2)]
+    assert_same_logs(summaries, *((floats(3), mask, None) for mask in masks))
