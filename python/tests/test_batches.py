@@ -59,7 +59,8 @@ class Recorder(keras.Model):  # type: ignore[misc]
             checksums = sum(checksum(tensor) for tensor in x if tensor is not None)
             row = ops.stack([ops.size(numbers), ops.sum(ops.left_shift(ops.ones_like(numbers), numbers)), checksums])
             self.rows.assign_add(ops.cast(ops.arange(ROOM) == self.count, "int32")[:, None] * row)
-            self.count.assign_add(1)
+            # TensorFlow would also add a constant at the end of data whose length is unknown.
+            self.count.assign_add(ops.minimum(row[1], 1))
         return self.gain * ops.cast(numbers, "float32")[:, None]
 
 
@@ -218,5 +219,22 @@ def test_a_log_has_a_value_for_each_sample_of_the_last_batch() -> None:
         model.compile("sgd", "mse")
         validation = Listed([(floats(size, 3), floats(size, 2)) for size in (5, 2, 3)])
         return model, {"x": floats(11, 3), "y": floats(11, 2), "batch_size": 8, "validation_data": validation}
+
+    assert_same_training(program)
+
+
+@pytest.mark.skipif(keras.backend.backend() != "tensorflow", reason="JAX rounds float64")
+@pytest.mark.parametrize("is_looked_up", [False, True])
+def test_a_model_with_a_float64_input_gets_exact_times(is_looked_up: bool) -> None:
+    def program() -> Any:
+        times = keras.Input((2,), dtype="float64")
+        features = times[:, 1:] - times[:, :1]
+        if is_looked_up:
+            seconds = layers.IntegerLookup(vocabulary=list(range(1, 4)), output_mode="one_hot")
+            features = seconds(ops.cast(features, "int64"))
+        model = keras.Model(times, layers.Dense(1)(features))
+        model.compile("sgd", "mse")
+        x = 1.7e9 + np.random.uniform(0, 2, (8, 2)).cumsum(axis=1)
+        return model, {"x": tf.data.Dataset.from_tensor_slices((x, np.diff(x))).batch(4)}
 
     assert_same_training(program)

@@ -131,8 +131,11 @@ def _dense(sparse: Any) -> Any:
 
 
 def from_arrays(data: Batch) -> Batch:
-    """Return some rows of the arrays that `fit` was given as a batch. Keras rounds those, unlike a dataset's."""
-    return in_float32(to_batch(tuple(data)))
+    """Return some rows of the arrays that `fit` was given as a batch. Keras casts those, unlike a dataset's."""
+    batch = to_batch(tuple(data))
+    if keras.config.floatx() != "float64":
+        return in_float32(batch)
+    return batch.map(lambda array: array.astype("float64", copy=False) if array.dtype.kind == "f" else array)
 
 
 def are_arrays(x: Any) -> bool:

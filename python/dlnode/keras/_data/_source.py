@@ -6,6 +6,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+import keras
+import numpy as np
+
 from dlnode._json import Json
 from dlnode.keras._data._batches import FIRST_SAMPLES, Batch
 from dlnode.keras._data._reader import Reader
@@ -31,6 +34,12 @@ class Reading:
     def may_mix(self) -> bool:
         """Whether data that shuffles in any way is stored, and shuffled by sample."""
         return self.prefers_storing or self.is_inexact
+
+    @property
+    def keeps_float64(self) -> bool:
+        """Whether a step gets such an array as it is. JAX usually rounds it."""
+        dtype = keras.backend.standardize_dtype(keras.ops.convert_to_tensor(np.zeros(1, "float64")).dtype)
+        return dtype == "float64" and not self.is_inexact
 
 
 @dataclass

@@ -17,17 +17,28 @@ from dlnode.keras._table._network import Network
 
 
 def refuse_settings(request: Request, refusals: Refusals) -> None:
-    """Refuse what needs neither data nor a trace to be found."""
+    """Refuse what needs no trace to be found."""
     model, callbacks = request.model, request.callbacks
     for layer in _private.all_layers(model):
         _refuse_layer(layer, layer is model, refusals)
     with refusals.about("keras.config"):
         require(keras.config.epsilon() == 1e-7, "set_epsilon is not supported")
+    with refusals.about(describe(model)):
+        require(not _sees_float64(request), "float64 inputs are supported only if the model casts them to float32")
     refuse_steps(request, refusals)
     with refusals.about("the optimizer"):
         _optimizers.require_supported(model.optimizer)
     with refusals.about("the learning rate"):
         _optimizers.require_rates(model.optimizer, callbacks.sets_rate)
+
+
+def _sees_float64(request: Request) -> bool:
+    """Report whether the first operations of a model get data in float64."""
+    inputs = [layer for layer in _private.all_layers(request.model) if type(layer) is keras.layers.InputLayer]
+    if request.model.autocast and all(layer.dtype != "float64" for layer in inputs):
+        return False
+    batches = [data.source.first for data in request.data if data.source and data.reading.keeps_float64]
+    return any(array.dtype == "float64" for batch in batches for array in batch._replace(y=None, weight=None).arrays)
 
 
 def _refuse_layer(layer: Any, is_trained: bool, refusals: Refusals) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from dlnode._refusals import require
-from dlnode.keras._data._batches import Batch, in_float32
+from dlnode.keras._data._batches import Batch
 from dlnode.keras._traced._front import Front
 
 _STRINGS = (
@@ -17,7 +17,7 @@ _STRINGS = (
 def for_step(batch: Batch, front: Front | None, class_weight: dict[int, float] | None, is_training: bool) -> Batch:
     """Return a batch as a step takes it."""
     if front:
-        batch = batch._replace(x=front.apply(in_float32(batch).x, is_training))
+        batch = batch._replace(x=front.apply(batch.x, is_training))
     require(all(array.dtype != object for array in batch.arrays), _STRINGS)
     return _weighted(batch, class_weight) if class_weight and is_training else batch
 

@@ -150,11 +150,6 @@ class Captured:
         return _file.encode(self.state.entries, connected)
 
 
-def keeps_float64() -> bool:
-    """Report whether the backend passes such an array to a step as it is."""
-    return _backend().dtype("float64") == "float64"
-
-
 def _backend() -> Backend:
     name = keras.backend.backend()
     if name not in ("jax", "tensorflow"):

@@ -75,7 +75,7 @@ class Front:
 
     def apply(self, x: Any, is_training: bool) -> list[Any]:
         """Return the arrays that the step takes in place of x."""
-        values = dict(zip(map(id, self.inputs), keras.tree.flatten(x)))
+        values = {id(tensor): _as_input(array, tensor) for tensor, array in zip(self.inputs, keras.tree.flatten(x))}
         for call in self.calls:
             values[id(call.output)] = run_call(call, values, is_training, _cast)
         return [values[id(tensor)] for tensor in self.passed]
@@ -106,6 +106,12 @@ def _is_fixed(trace: Trace, call: Call) -> bool:
 
 def _is_untraceable(call: Call) -> bool:
     return _has(call.operation, _LOOKUPS) or any(tensor.dtype == "string" for tensor in call.inputs)
+
+
+def _as_input(array: Any, tensor: Any) -> Any:
+    """Round an array of float64, unless the model's input has that type."""
+    is_rounded = array is not None and array.dtype == np.float64 and tensor.dtype != "float64"
+    return array.astype("float32") if is_rounded else array
 
 
 def _cast(array: Any, types: list[str]) -> Any:

@@ -30,7 +30,7 @@ from dlnode.keras._data._batches import Batch, in_float32, rows
 from dlnode.keras._data._source import SEVERAL_SHAPES, Source
 from dlnode.keras._traced import _check, _obstacles, _resuming
 from dlnode.keras._traced._batches import for_step
-from dlnode.keras._traced._capture import capture, keeps_float64
+from dlnode.keras._traced._capture import capture
 from dlnode.keras._traced._eager import EagerSteps
 from dlnode.keras._traced._front import Front, find_front
 from dlnode.keras._traced._logs import Logs
@@ -54,7 +54,7 @@ class Tracing(Converted):
         with refusals.about(""):
             self.front = find_front(self.model, training.first.x)
         refusals.check()
-        self.keeps_float64 = keeps_float64() and not request.training.reading.is_inexact
+        self.keeps_float64 = request.training.reading.keeps_float64
         with refusals.about("the data"):
             self.example = self._for_step(_whole_batch(training), is_training=True)
             test = self._for_step(_whole_batch(self.validation), is_training=False) if self.validation else None
