@@ -126,6 +126,15 @@ def test_a_reused_early_stopping():
     assert_same_training(program, second=fit)
 
 
+def test_a_reused_plateau():
+    def program():
+        model, x, y = regression()
+        plateau = callbacks.ReduceLROnPlateau(patience=1, min_delta=9, factor=0.5)
+        return model, {"x": x, "y": y, "validation_data": (x, -y), "callbacks": [plateau]}
+
+    assert_same_training(program, second=fit)
+
+
 def test_a_best_value_that_survives_the_beginning_is_respected(monkeypatch):
     begin = callbacks.EarlyStopping.on_train_begin
 

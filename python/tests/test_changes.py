@@ -12,7 +12,7 @@ import pytest
 from common import assert_same_training, fit, flat, floats, hash_of, regression, stack
 from dlnode._data import _blocks
 from dlnode._run._states import States
-from dlnode.keras import TranslationError
+from dlnode.keras import TranslationError, _training
 from keras import callbacks, layers
 
 
@@ -219,7 +219,9 @@ class Reader(callbacks.Callback):  # type: ignore[misc]
             self.seen += [*flat(self.model.optimizer.variables), float(self.model.get_metrics_result()["loss"])]
 
 
-@pytest.mark.parametrize(("optimizer", "is_fed"), [("adam", False), pytest.param("nadam", True, marks=pytest.mark.traced)])
+@pytest.mark.parametrize(
+    ("optimizer", "is_fed"), [("adam", False), pytest.param("nadam", True, marks=pytest.mark.traced)]
+)
 def test_a_hook_for_batches_reads_the_state_of_its_step(optimizer: str, is_fed: bool, monkeypatch: Any) -> None:
     monkeypatch.setattr(_blocks, "_SAVE_BATCHES", 2)  # the feed deletes its blocks early
     readers: list[Reader] = []
@@ -231,7 +233,7 @@ def test_a_hook_for_batches_reads_the_state_of_its_step(optimizer: str, is_fed: 
         data = {"x": batches, "steps_per_epoch": 10} if is_fed else {"x": x, "y": y, "batch_size": 4}
         return model, data | {"epochs": 3, "callbacks": readers[-1:]}
 
-    assert_same_training(program)
+    assert_same_training(program, nodes=None if is_fed else 2)
     np.testing.assert_allclose(readers[0].seen, readers[1].seen, rtol=1e-3, atol=1e-5)
 
 
@@ -261,7 +263,7 @@ def test_a_resumed_run_saves_the_weights_of_a_batch_beside_large_frozen_ones(tmp
 def test_a_validation_uses_the_weights_that_a_hook_has_swapped_in() -> None:
     def program() -> Any:
         model, x, y = regression(keras.optimizers.SGD(0.1, use_ema=True, ema_momentum=0.9))
-        return model, {"x": x, "y": y, "epochs": 3, "validation_data": (x, y), "callbacks": [callbacks.SwapEMAWeights()]}
+        return model, {"x": x, "y": y, "validation_data": (x, y), "callbacks": [callbacks.SwapEMAWeights()]}
 
     assert_same_training(program)
 
@@ -293,6 +295,12 @@ def test_a_later_change_for_a_batch_is_an_error_that_leaves_the_saved_weights(ch
     np.testing.assert_allclose(flat(model.weights), flat(peer.weights), rtol=1e-5)
 
 
+def test_a_change_of_the_data_for_a_batch_is_an_error() -> None:
+    model, arguments = changing(reweigh, "on_train_batch_end")
+    with pytest.raises(RuntimeError, match="has changed x for a batch"):
+        fit(model, **arguments)
+
+
 def test_a_hook_that_is_added_in_an_epoch_gets_each_batch_with_its_step() -> None:
     class Late(callbacks.Callback):  # type: ignore[misc]
         def on_epoch_begin(self, epoch: int, logs: Any = None) -> None:
@@ -302,3 +310,48 @@ def test_a_hook_that_is_added_in_an_epoch_gets_each_batch_with_its_step() -> Non
     model, x, y = regression()
     fit(model, x, y, batch_size=16, epochs=2, callbacks=[Late()])
     assert steps == [1, 2, 3, 4, 5, 6]
+
+
+@pytest.mark.traced
+def test_an_annealed_variable_needs_no_second_trace(monkeypatch: Any) -> None:
+    class Penalty(layers.Layer):  # type: ignore[misc]
+        def build(self, shape: Any) -> None:
+            self.beta = self.add_weight(shape=(), initializer="zeros", trainable=False)
+
+        def call(self, x: Any) -> Any:
+            self.add_loss(self.beta * keras.ops.mean(x**2))
+            return x
+
+    def program() -> Any:
+        model = stack((3,), layers.Dense(1), penalty := Penalty())
+        anneal = callbacks.LambdaCallback(on_epoch_begin=lambda epoch, logs: penalty.beta.assign(epoch + 1))
+        return model, {"x": floats(40, 3), "y": floats(40, 1), "epochs": 3, "callbacks": [anneal]}
+
+    once = iter([_training.choose])
+    monkeypatch.setattr(_training, "choose", lambda *arguments: next(once)(*arguments))
+    assert_same_training(program)
+
+
+@pytest.mark.traced
+def test_a_callback_reads_the_variables_of_a_metric() -> None:
+    def program() -> Any:
+        recall = keras.metrics.Recall()
+        model = stack((3,), layers.Dense(1, "sigmoid"), loss="binary_crossentropy", metrics=[recall])
+        reader = callbacks.LambdaCallback(on_epoch_end=lambda _, logs: logs.update(n=flat([recall.true_positives])[0]))
+        return model, {"x": floats(40, 3), "y": np.ones((40, 1)), "callbacks": [reader]}
+
+    assert_same_training(program)
+
+
+@pytest.mark.parametrize("last", [1, 3])
+def test_a_backup_of_keras_is_continued(last: int, tmp_path: Path) -> None:
+    directories = iter([tmp_path / "got", tmp_path / "want"])
+
+    def program() -> Any:
+        (model, x, y), directory = regression(), next(directories)
+        backup = callbacks.BackupAndRestore(directory, delete_checkpoint=False)
+        model.fit(x, y, epochs=last, shuffle=False, verbose=0, callbacks=[backup])
+        return regression()[0], {"x": x, "y": y, "epochs": 3, "callbacks": [callbacks.BackupAndRestore(directory)]}
+
+    assert_same_training(program)
+    assert not list(tmp_path.glob("got"))

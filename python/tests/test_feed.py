@@ -293,15 +293,20 @@ def test_an_invalid_batch_is_named_and_does_not_keep_the_run_from_resuming(
     assert json.loads((tmp_path / "fit-1" / "fit.json").read_text())["result"]
 
 
-def test_machines_stores_a_dataset_with_a_hook_as_earlier_releases_did(tmp_path: Path) -> None:
-    class Shuffling(Plain):
-        def on_epoch_end(self) -> None:
-            pass
+@pytest.mark.traced
+def test_machines_follows_a_dataset_that_its_hook_changes() -> None:
+    class Growing(Plain):
+        level = 1
 
-    model, x, y = regression()
-    with pytest.warns(DifferenceWarning, match="stored once, although it has an epoch hook"):
-        fit(model, Shuffling(lambda i: (x[i::4], y[i::4])), shuffle=False, machines=2, dir=tmp_path)
-    assert not is_fed(tmp_path)
+        def on_epoch_end(self) -> None:
+            self.level += 1
+
+    def program() -> Any:
+        model, x, y = regression()
+        data: Any = Growing(lambda i: (x[i::4], data.level * y[i::4]))
+        return model, {"x": data}
+
+    assert_same_training(program, machines=2)
 
 
 def test_the_advice_names_the_source_or_the_link() -> None:

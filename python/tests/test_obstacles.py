@@ -207,9 +207,9 @@ SOURCES = {
 def test_the_data_the_model_and_the_callbacks_have_one_error(name):
     parts = layers.Dense(1, kernel_constraint="non_neg"), layers.GaussianNoise(0.1)
     model = stack((3,), *parts, optimizer="adamax", loss="log_cosh", metrics=["poisson"])
-    hooks = [callbacks.BackupAndRestore("unused")]
+    hooks = [callbacks.TensorBoard("unused", write_steps_per_second=True)]
     found = parts_of(model, **SOURCES[name](floats(8, 3), floats(8)), callbacks=hooks)
-    assert_names(found, name, "GaussianNoise", "kernel_constraint", "Adamax", "log_cosh", "oisson", "BackupAndRestore")
+    assert_names(found, name, "GaussianNoise", "kernel_constraint", "Adamax", "log_cosh", "oisson", "TensorBoard")
 
 
 def test_a_refused_generator_keeps_its_batches():

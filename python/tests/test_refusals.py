@@ -59,9 +59,10 @@ def test_one_error_names_all_parts():
     parts = layers.LSTM(2, go_backwards=True), layers.GaussianNoise(0.1), layers.Dense(1)
     model = stack((4, 3), *parts, optimizer=keras.optimizers.Adam(amsgrad=True), loss="log_cosh", metrics=["poisson"])
     model.train_step = lambda *arguments: None
+    timing = callbacks.TensorBoard("unused", write_steps_per_second=True)
     with pytest.raises(TranslationError) as caught:
-        fit(model, floats(8, 4, 3), floats(8), callbacks=[callbacks.BackupAndRestore("unused")])
-    names = "go_backwards", "GaussianNoise", "amsgrad", "log_cosh", "poisson", "train_step", "BackupAndRestore"
+        fit(model, floats(8, 4, 3), floats(8), callbacks=[timing])
+    names = "go_backwards", "GaussianNoise", "amsgrad", "log_cosh", "poisson", "train_step", "TensorBoard"
     assert [name for name in names if name not in str(caught.value)] == []
     assert len(caught.value.parts) == len(names)
 

@@ -14,10 +14,11 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+import dlnode.keras
 import keras
 import numpy as np
 import pytest
-from common import fit, hash_of, stack
+from common import fit, flat, hash_of, stack
 from keras import callbacks, layers
 
 ARCHIVE = Path(__file__).parent / "testdata/fits-1.tar.gz"
@@ -103,6 +104,25 @@ def test_a_wrong_translation_starts_again_beside_its_run(stored, capsys):
     assert "an earlier release began fit-1, and translated SpatialDropout2D wrongly" in capsys.readouterr().err
     assert {path: path.read_bytes() for path in before} == before
     assert (stored / "wrong/fit-2").exists()
+
+
+@pytest.mark.traced
+@pytest.mark.parametrize(("function", "name"), [(train, "kept"), (train_traced, "stored")])
+def test_load_opens_the_run_of_an_earlier_release(stored, function, name, monkeypatch):
+    with monkeypatch.context() as untrained:
+        untrained.setattr(sys.modules[__name__], "fit", lambda model, *args, **kwargs: model)
+        model, other = function(name, None), function(name, None)
+    dlnode.keras.load(model, stored / name)
+    assert flat([model.optimizer.iterations]) > 0
+
+    def fail(events, *arguments, **options):
+        raise KeyError
+
+    monkeypatch.setattr("dlnode._run._events.Events.__init__", fail)
+    with pytest.raises(KeyError):  # before the nodes start, but after the run has got its file of variables
+        function(name, stored / name)
+    dlnode.keras.load(other, stored / name)
+    assert np.array_equal(*(flat(each.weights + each.optimizer.variables) for each in (model, other)))
 
 
 def runs(directory):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import re
 from collections.abc import Collection, Iterator, Mapping
@@ -33,3 +34,10 @@ def read_arrays(path: Path, names: Collection[str]) -> Iterator[tuple[str, Any]]
         for name in file.keys():
             if name in names:
                 yield name, file.get_tensor(name)
+
+
+def read_sizes(path: Path) -> Iterator[tuple[str, int]]:
+    """Yield the name of each array in a file, and the number of its values."""
+    with safetensors.safe_open(path, "numpy") as file:
+        for name in file.keys():
+            yield name, math.prod(file.get_slice(name).get_shape())

@@ -16,7 +16,7 @@ from dlnode.keras._converted import Converted
 from dlnode.keras._data import _opening
 from dlnode.keras._data._batches import for_layers
 from dlnode.keras._objects import describe
-from dlnode.keras._table._differences import refuse_other_gradients
+from dlnode.keras._table._differences import refuse_other_gradients, refuse_read_metrics
 from dlnode.keras._table._job import runs_in_keras, translate
 from dlnode.keras._traced._job import Tracing
 from dlnode.keras._versions import Rules
@@ -74,8 +74,9 @@ def _translated(
         t = translate(request, Rules(), of_table)
     if t and not request.training.reading.is_inexact:  # the run of an earlier release may have such layers
         refuse_other_gradients(t, of_table)
+        refuse_read_metrics(t, of_table)
     if t and not of_table or not can_trace():
-        _refuse_feeds(request, sizing, general)
+        _refuse_feeds(request, sizing, of_table)
     if not can_trace():
         general.errors += of_table.errors
         general.parts += of_table.parts + (why_no_tracing() if of_table.parts else [])
@@ -135,7 +136,8 @@ def _divide_work(request: Request) -> None:
     if _optimizer.has_rate_variable(optimizer):
         if scheduler and (epochs.is_fed or not _schedules.is_foreseeable(scheduler, optimizer, epochs.numbers)):
             callbacks.leave_to_python(scheduler)
-        if plateau and not _optimizer.current_rate(optimizer) > 0:
+        is_reused = plateau and callbacks.keeps_best(plateau) and not request.training.reading.is_inexact
+        if plateau and (is_reused or not _optimizer.current_rate(optimizer) > 0):
             callbacks.leave_to_python(plateau)
 
 

@@ -30,7 +30,7 @@ class Unidentified(Exception):  # noqa: N818
 
 
 class Identity:
-    """Create it before any data is read, since reading changes a source. With `same_data`, the user vouches for that."""
+    """Create it before any data is read, since reading changes a source. `same_data` is the argument of `fit`."""
 
     def __init__(self, request: Request, same_data: bool) -> None:
         self.request, self.same_data = request, same_data

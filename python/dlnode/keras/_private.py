@@ -358,6 +358,12 @@ def outside_traces() -> Iterator[None]:
         yield
 
 
+def restored_epoch(model: Any) -> int | None:
+    """Return the epoch that BackupAndRestore has put in the place of initial_epoch."""
+    epoch: int | None = model._initial_epoch
+    return epoch
+
+
 def step_counter(optimizer: Any) -> Any:
     """Return the variable that counts the batches, also if the optimizer accumulates their gradients."""
     return getattr(optimizer, "inner_optimizer", optimizer)._iterations

@@ -1,7 +1,7 @@
 """Carries out a call of `fit`: opens its data, converts its model, and follows its run.
 
 If callbacks change something between two epochs that the run cannot follow, the fit continues from there as a second
-fit would: with a new conversion and a new run.
+fit would: with a new run, and with a new conversion unless only values have changed.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import contextlib
 import functools
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 import keras
@@ -67,24 +67,27 @@ class Fit:
             self.identity.note_start()
             stack.enter_context(self._repeatable())
             while changes := self._train_run(workspace()):
+                if self.hooks.begun >= self.request.epochs.numbers.stop:  # a backup has all epochs
+                    self.hooks.end_untrained()
+                    break
                 with self._explaining(changes):
-                    self._prepare_continuation(changes)
-                    self.choice = choose(self.request, self.sizing, workspace, Refusals(), self.choice.obstacle)
+                    self._continue(changes, workspace)
         return self.callbacks.history
 
     @contextlib.contextmanager
     def _repeatable(self) -> Iterator[None]:
         """After an error, undo what would keep the same call from resuming the run."""
-        optimizer, stopping = self.model.optimizer, self.callbacks.stopping
-        rate, best = _changes.scalars(optimizer)[_changes.RATE], getattr(stopping, "best", None)
+        optimizer, kinds = self.model.optimizer, (keras.callbacks.EarlyStopping, keras.callbacks.ReduceLROnPlateau)
+        rate = _changes.scalars(optimizer)[_changes.RATE]
+        bests = [(c, getattr(c, "best", None)) for c in self.callbacks.all if isinstance(c, kinds)]
         try:
             yield
         except BaseException:
             if rate is not None and _optimizer.current_rate(optimizer) != rate:
                 optimizer.learning_rate = rate
                 say(f"the learning rate is {rate} again, so that the same call gives the same job")
-            if stopping:  # some releases of Keras would keep it for the call that resumes
-                stopping.best = best
+            for callback, best in bests:  # some releases of Keras would keep it for the call that resumes
+                callback.best = best
             if self.first_run:
                 with contextlib.suppress(OSError):  # the disk is full, and the caller gets the first error
                     self.identity.note_interruption(self.first_run)
@@ -138,6 +141,9 @@ class Fit:
             t.epoch_rates(_optimizer.iterations(self.model.optimizer))
         hooks.watch.remember()
         hooks.begin_training(epochs.numbers.stop, epochs.steps or (None if epochs.is_fed else epochs.batches), True)
+        if (restored := self.callbacks.restored_epoch(self.model) or 0) > epochs.numbers.start:
+            hooks.begin_at(restored, epochs.numbers.stop)
+            return hooks.take_changes() | {_changes.EPOCH}
         hooks.begin_epoch(epochs.numbers.start, is_observed=True)
         changes = hooks.take_changes()
         if changes == {_changes.RATE} and epochs.is_fed and not self.callbacks.plateau:  # the feed has the rate
@@ -146,15 +152,25 @@ class Fit:
             hooks.begin_first_batch()
         return changes
 
-    def _prepare_continuation(self, changes: set[str]) -> None:
-        """Let the request describe the rest of the fit, after callbacks have made some changes."""
+    def _continue(self, changes: set[str], workspace: Callable[[], Workspace]) -> None:
+        """Choose the conversion for the rest of the fit, after callbacks have made some changes."""
         request, callbacks = self.request, self.callbacks
-        numbers = range(self.hooks.begun, request.epochs.numbers.stop)
-        request.epochs = replace(request.epochs, numbers=numbers, steps=request.training.reading.steps)
+        request.epochs = replace(request.epochs, numbers=range(self.hooks.begun, request.epochs.numbers.stop))
         if not self.is_first and self.verbose:
-            say(f"callbacks have changed {_listed(changes)}, so a new run continues with epoch {numbers.start + 1}")
-        callbacks.leave_to_python(callbacks.scheduler, callbacks.plateau)  # a new job would not know their states
+            say(f"callbacks have changed {_listed(changes)}, so a new run continues with epoch {self.hooks.begun + 1}")
         callbacks.stops_in_python = bool(callbacks.stopping)
+        has_same_steps = self.choice.is_traced and changes <= {_changes.WEIGHTS, _changes.VARIABLES}
+        if has_same_steps and not (callbacks.scheduler or callbacks.plateau):  # its steps take all values as inputs
+            self.choice.t.epochs = request.epochs
+            return
+        self._prepare_conversion(changes)
+        self.choice = choose(request, self.sizing, workspace, Refusals(), self.choice.obstacle)
+
+    def _prepare_conversion(self, changes: set[str]) -> None:
+        """Divide the work and open the data for a new job."""
+        request, callbacks = self.request, self.callbacks
+        request.epochs.steps = request.training.reading.steps
+        callbacks.leave_to_python(callbacks.scheduler, callbacks.plateau)  # a new job would not know their states
         for data in request.data:
             if not data.source or data.source.fed:
                 continue

@@ -123,6 +123,11 @@ class BatchLogs:
         if self.callbacks and (changes := self.hooks.watch.model_changes()):
             raise self._error(changes)
 
+    def require_same_data(self) -> None:
+        """Raise an error if a callback has changed stored data within the epoch."""
+        if self.callbacks and (changes := self.hooks.watch.data_changes()):
+            raise self._error(changes)
+
     def _error(self, changes: set[str]) -> RuntimeError:
         names, what = " or ".join(map(describe, self.callbacks)), " and ".join(sorted(changes))
         return RuntimeError(f"the callback {names} has changed {what} for a batch, but {REMEDY}")

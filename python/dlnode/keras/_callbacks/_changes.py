@@ -17,6 +17,7 @@ RATE = "the learning rate"
 OPTIMIZER = "the optimizer"
 VARIABLES = "a variable"
 ATTRIBUTES = "a Python attribute"
+EPOCH = "the initial epoch"
 TRAINABLE = "which layers are trainable"
 
 

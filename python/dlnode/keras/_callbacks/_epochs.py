@@ -118,6 +118,7 @@ class EpochCallbacks:
         self.is_resuming = False
         self.show_batches()
         self.batches.require_unchanged()
+        self.batches.require_same_data()
         self.weights.load(state)
         self.batches.loaded_step = _checkpoints.manifest(state)["step"]
         for epoch in history[first:]:

@@ -234,5 +234,5 @@ class Follower:
 
     def _load_step(self, step: int) -> None:
         if not self.states.child and self.hooks.verbose and not self.hooks.is_stopped:
-            self.progress.say("a hook for batches uses the weights, so this machine recomputes the steps up to each use")
+            self.progress.say("a hook for batches uses the weights, so this machine recomputes the steps before it")
         self.epochs.weights.load(self.states.after(step))

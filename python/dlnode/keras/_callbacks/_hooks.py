@@ -43,7 +43,7 @@ class Hooks:
         self.listeners = self.listening(is_observed)
         self.call(self.listeners, "on_train_begin", {})
         if (plateau := self.callbacks.plateau) and self.callbacks.keeps_best(plateau):
-            plateau.best = None  # as in the job
+            plateau.best = None  # as in the job of an earlier release
 
     def admit_observers(self) -> None:
         """Let training begin for the observers too, if the first runs of the fit have needed none."""
@@ -60,6 +60,16 @@ class Hooks:
             self.begun = epoch
             self.call(self.listening(is_observed), "on_epoch_begin", epoch, {})
             self.callbacks.find_batch_hooks()
+
+    def begin_at(self, epoch: int, stop: int) -> None:
+        """Pass over the epochs before one. That begins too, unless it is the `stop` of the fit or later."""
+        if epoch < stop:
+            self.begin_epoch(epoch, is_observed=True)
+        self.begun = epoch
+
+    def end_untrained(self) -> None:
+        self.call(self.callbacks.all, "on_train_end", {})
+        self.callbacks.history.model_sha256 = None
 
     def begin_first_batch(self) -> None:
         """Call the hooks that precede the first step, so that those which change the model are refused in time."""

@@ -20,6 +20,7 @@ _VALIDATION_HOOKS = ["on_test_batch_begin", "on_test_batch_end"]
 _DECIDING = (callbacks.EarlyStopping, callbacks.LearningRateScheduler, callbacks.ReduceLROnPlateau)
 _SETTING_RATE = (callbacks.LearningRateScheduler, callbacks.ReduceLROnPlateau)
 _READING_MODEL = (callbacks.ModelCheckpoint, callbacks.TensorBoard)
+_SAVING = (callbacks.ModelCheckpoint, callbacks.BackupAndRestore)
 _READING_LOGS = (callbacks.CSVLogger, callbacks.History, callbacks.RemoteMonitor)
 _REPLACED = (callbacks.ProgbarLogger, callbacks.TerminateOnNaN)  # a run shows its progress, and stops at a NaN
 
@@ -67,6 +68,11 @@ class Callbacks:
         """Whether a hook could change something between the last step of an epoch and its validation."""
         has_hook = any(overrides(c, callbacks.Callback, "on_test_begin") for c in self.observers)
         return self.has_custom_code and (has_hook or bool(self.for_batches))
+
+    def restored_epoch(self, model: Any) -> int | None:
+        """Return the epoch with which BackupAndRestore lets the fit continue, once training has begun."""
+        is_restoring = any(isinstance(callback, callbacks.BackupAndRestore) for callback in self.all)
+        return _private.restored_epoch(model) if is_restoring else None
 
     def leave_to_python(self, *setting_rate: Any) -> None:
         """Make observers of the scheduler or of the plateau, so that their rates count as changes of callbacks."""
@@ -150,7 +156,6 @@ def _monitoring(callback: Any, model: Any, scalars: dict[str, str]) -> Json:
 
 
 def _require_observer(callback: Any) -> None:
-    require(not isinstance(callback, callbacks.BackupAndRestore), "pass dir= to fit instead")
     if isinstance(callback, callbacks.TensorBoard):
         times_batches = _private.profiles_batches(callback) or callback.write_steps_per_second
         require(not times_batches, "it cannot time batches")
@@ -159,8 +164,8 @@ def _require_observer(callback: Any) -> None:
 def _batch_hooks(callback: Any, hooks: list[str]) -> list[str]:
     """Return those of some hooks with which a callback does something."""
     base = callbacks.Callback  # a class whose hooks do nothing for batches
-    if isinstance(callback, callbacks.ModelCheckpoint) and callback.save_freq == "epoch":
-        base = callbacks.ModelCheckpoint
+    if saver := next((kind for kind in _SAVING if isinstance(callback, kind)), None):
+        base = saver if callback.save_freq == "epoch" else base
     elif isinstance(callback, callbacks.TensorBoard):
         base = callbacks.TensorBoard if callback.update_freq == "epoch" or hooks == _VALIDATION_HOOKS else base
     return [hook for hook in hooks if overrides(callback, base, hook) and not _is_keras_tuners(callback, hook)]

@@ -42,7 +42,7 @@ _SURPLUS = 3  # how much longer than needed a stored dataset of unknown length m
 _PROBED_BATCHES = 4  # whose sizes decide the microbatches of a feed
 _PEEKED_BATCHES = 2  # that Keras reads before training; no more are read if a callback could change them
 
-_FROZEN = "the {} data is stored once, although {}; for machines= and for runs of earlier releases, it has to be"
+_FROZEN = "the {} data is stored once, although {}; for the run of an earlier release, it has to be"
 _MIXED = "all training samples are shuffled, although {}; for machines= and for runs of earlier releases, they are"
 
 _SURVEY_SECONDS = 10
@@ -109,7 +109,7 @@ def _stored(x: Any, reading: Reading) -> Source:
         doubt = _doubt_of_items(x.dataset, reading) if is_indexed else "it iterates over Python code"
     else:
         raise NeedsFeed(f"it is a {type(x).__name__}", reading.is_validation)
-    require_storable(not doubt or reading.prefers_storing, doubt)
+    require_storable(not doubt or reading.prefers_storing and reading.is_inexact, doubt)
 
     needed = (reading.steps or 0) * reading.epochs
     if needed and not has_length:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import keras
 
+from dlnode._fingerprint import names_in
 from dlnode._refusals import Refusals, require, warn
 from dlnode.keras import _private
 from dlnode.keras._data._calls import is_masked
@@ -37,6 +38,16 @@ def refuse_other_gradients(t: Translation, refusals: Refusals) -> None:
         with refusals.about(describe(layer)):
             is_leaky = type(layer) in RECURRENT and layer.activation is keras.activations.leaky_relu
             require(not (is_leaky and backend == "jax"), "activation=leaky_relu is not supported")
+
+
+def refuse_read_metrics(t: Translation, refusals: Refusals) -> None:
+    """Refuse a callback whose code names the variables of a metric. The nodes report only a metric's result."""
+    attributes = (pair for metric in t.objectives.trackers.values() for pair in vars(metric).items())
+    variables = {name for name, value in attributes if isinstance(value, keras.Variable)} | {"metrics_variables"}
+    for callback in t.callbacks.observers:
+        with refusals.about(f"the callback {describe(callback)}"):
+            read = sorted(names_in(callback) & variables - {"count", "total"})  # most code means something else
+            require(not read, f"its use of {' and '.join(read)} is not supported")
 
 
 def warn_of_differences(t: Translation) -> None:
