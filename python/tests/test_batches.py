@@ -92,7 +92,8 @@ class Drawn:
         self.kind = self.KINDS[seed % len(self.KINDS)]
         self.size, self.count = GROUP * int(random.integers(1, 4)), GROUP * int(random.integers(7, 13))
         self.types = list(random.choice(["bool", "uint8", "int32", "int64", "float32", "float64"], 2))
-        arrays = [draw_array(random, dtype, (self.count, *random.integers(1, 4, i))) for i, dtype in enumerate(self.types)]
+        shapes = (self.count,), (self.count, *random.integers(1, 4, 2))
+        arrays = [draw_array(random, dtype, shape) for dtype, shape in zip(self.types, shapes)]
         self.data = (np.arange(self.count, dtype="int32"), *arrays), np.zeros((self.count, 1), "float32")
         orders = {
             "arrays": ["given", "within batches", "any"],
@@ -185,8 +186,8 @@ def test_graphs_train_as_in_keras_with_one_hash_on_any_nodes() -> None:
 
 def test_each_length_has_one_program_and_only_its_own_values(tmp_path: Path) -> None:
     def failing() -> Iterator[Any]:
-        for length in [3, 4, 3, 4, 5000] * 8:
-            yield tokens(2, length).astype("int32"), floats(2, 2)
+        for size, length in [(2, 3), (2, 4), (2, 3), (2, 4), (3, 5000)] * 8:
+            yield tokens(size, length).astype("int32"), floats(size, 2)
         raise KeyError
 
     model = stack((None,), layers.Embedding(9, 2), layers.GlobalAveragePooling1D())
@@ -195,7 +196,7 @@ def test_each_length_has_one_program_and_only_its_own_values(tmp_path: Path) -> 
     feed = tmp_path / "fit-1/checkpoints/feed"
     assert int(model.optimizer.iterations.numpy()) == 40
     assert len(list(feed.glob("*.program"))) == 2
-    assert sum(path.stat().st_size for path in feed.glob("*.block")) < 8 * 2 * 5000 * 4 + 40 * 300
+    assert sum(path.stat().st_size for path in feed.glob("*.block")) < 8 * 3 * 5000 * 4 + 40 * 300
 
 
 def test_sparse_inputs_train_as_dense_ones() -> None:

@@ -12,8 +12,8 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
-// A feed may have batches of shapes that nobody knew when the job was written. Each such batch brings its own step, so a
-// node needs no earlier batch to compute it. A node keeps these steps compiled as far as it has memory to spare.
+// A feed may have batches of shapes that nobody knew when the job was written. Each such batch brings its own step,
+// so a node needs no earlier batch to compute it. A node keeps these steps compiled as far as it has memory to spare.
 
 // keptBytesPerOp estimates the memory of a compiled step for each operation of its function.
 const keptBytesPerOp = 4 << 10

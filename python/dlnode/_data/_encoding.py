@@ -65,7 +65,8 @@ def encode(previous: bytes, batch: Tensors, flags: int, rate: float, program: by
     """Return the hash of a batch, and the pieces that a block has for it. All its samples form one part."""
     flags |= (Flags.HAS_PROGRAM if program else 0) | (Flags.IS_FOR_STEP if batch.is_for_step else 0)
     shapes = _shapes(batch.samples, form_of(list(batch.arrays)))
-    head = _LABEL.pack(flags, batch.samples, rate) + shapes + program + (hash_of(batch.arrays) if batch.samples else b"")
+    parts = hash_of(batch.arrays) if batch.samples else b""
+    head = _LABEL.pack(flags, batch.samples, rate) + shapes + program + parts
     digest = hash_of([previous, head])
     return digest, [previous + digest + head, *batch.arrays]
 
@@ -105,7 +106,8 @@ def decode(block: bytes, widths: Sequence[int]) -> Iterator[Entry]:
 
     `widths` has the values of a sample in each column of the job.
     """
-    fields, programs = _Fields(block), {}
+    fields = _Fields(block)
+    programs: dict[bytes, None] = {}  # in the order in which the batches name them
     magic, first, end, _ = fields.unpack(HEADER.format)
     if magic not in (MAGIC, _FIRST_MAGIC):
         raise ValueError("it is not a block")

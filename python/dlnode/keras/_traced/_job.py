@@ -61,7 +61,8 @@ class Tracing(Converted):
         refusals.check()
         self.examples = {"train": self.example} | ({"test": test} if test else {})
         has_one_shape = self._has_one_shape()
-        self.samples = Samples([batch.arrays for batch in (self.examples.values() if has_one_shape else [self.example])])
+        alike = self.examples.values() if has_one_shape else [self.example]
+        self.samples = Samples([batch.arrays for batch in alike])
         self._require_feeds(has_one_shape)
 
         self.trace(follows_kernels=True)
@@ -219,7 +220,7 @@ class Tracing(Converted):
     def largest_batch(self, job: Json) -> int:
         """Each sample may need memory."""
         feeds = [source.fed for source in (self.training, self.validation) if source and source.fed]
-        return self.probed_batch * (4 if any(fed.is_uneven for fed in feeds) else 1)
+        return self.probed_batch * (4 if any(fed.is_uneven or fed.has_several_shapes for fed in feeds) else 1)
 
     def for_feed(self, batch: Batch, is_training: bool) -> _feeder.Batch | Tensors:
         batch = self._for_step(batch, is_training)
