@@ -65,7 +65,7 @@ def digest(*parts: Any) -> str:
             continue
         hashed.update(f"{part.dtype} {part.shape}".encode())
         for rows in _chunks(np.atleast_1d(part)):
-            hashed.update(ascii(rows.tolist()).encode() if rows.dtype == object else rows.tobytes())
+            hashed.update(ascii(rows.tolist()).encode() if rows.dtype.hasobject else rows.tobytes())
     return hashed.hexdigest()
 
 
@@ -167,6 +167,12 @@ def _is_text(value: Any) -> bool:
     return isinstance(value, (str, bytes, os.PathLike))
 
 
+def _is_row(value: Any) -> bool:
+    """Report whether a value is a scalar, or a record of scalars such as a file name with its label."""
+    fields = value.values() if isinstance(value, dict) else value if isinstance(value, (list, tuple)) else [value]
+    return all(_is_text(field) or isinstance(field, numbers.Number) for field in fields)
+
+
 def _is_path(text: Any) -> bool:
     """A separator such as "/" or "." is not taken for a directory."""
     return bool(os.fsdecode(text).strip("./\\")) and os.path.exists(text)
@@ -196,7 +202,7 @@ def _is_followed(kind: type) -> bool:
 
 
 def _as_array(thing: Any) -> Any:
-    """Return the values of an array, a frame, a tensor or a list of scalars, and otherwise None."""
+    """Return the values of an array, a frame, a tensor or a list of scalars or records, and otherwise None."""
     library = type(thing).__module__.partition(".")[0]
     if isinstance(thing, np.memmap) or library == "h5py" and hasattr(thing, "shape"):  # it may exceed the memory
         file = thing.filename if isinstance(thing, np.memmap) else thing.file.filename
@@ -204,9 +210,7 @@ def _as_array(thing: Any) -> Any:
     if isinstance(thing, np.ndarray):
         return np.asarray(thing)
     if isinstance(thing, (list, set, frozenset)) and thing:
-        if all(_is_text(value) or isinstance(value, numbers.Number) for value in thing):
-            return np.array(list(thing), object)
-        return None
+        return np.fromiter(thing, object, len(thing)) if all(map(_is_row, thing)) else None
     if library == "pandas" and hasattr(thing, "to_numpy"):
         return thing.to_numpy()
     is_eager = type(thing).__name__ == "EagerTensor" and thing.dtype.name not in ("variant", "resource")
@@ -223,7 +227,7 @@ def _chunks(array: Any) -> list[Any]:
 
 def _unordered_digest(array: Any) -> str:
     """Return a hash that is the same for any order of an array's rows, since a dataset may shuffle those."""
-    if array.dtype == object:
+    if array.dtype.hasobject:
         rows = array.reshape(len(array), -1).tolist()
         return digest(sorted(ascii([_plain(value) for value in row]) for row in rows))
     random, total = np.random.RandomState(0), 0
@@ -241,4 +245,4 @@ def _plain(value: Any) -> Any:
     """Return an element of an array of objects without any address in memory."""
     if isinstance(value, np.ndarray):
         return digest(value)
-    return value if _is_text(value) or isinstance(value, (numbers.Number, list, tuple)) else type(value).__name__
+    return value if _is_text(value) or isinstance(value, (numbers.Number, list, tuple, dict)) else type(value).__name__

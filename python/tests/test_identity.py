@@ -147,6 +147,8 @@ def test_a_fingerprint_has_the_arrays_and_the_files_of_a_source(tmp_path: Path) 
     x, path = floats(9, 2), tmp_path / "labels"
     assert fingerprint(dataset(x)) == fingerprint(dataset(x[::-1]))
     assert fingerprint(dataset(x)).contents != fingerprint(dataset(np.stack([x[:, 0], x[::-1, 1]], 1))).contents
+    records = [("a.png", 0), ("b.png", 1)]
+    assert fingerprint(records) == fingerprint(records[::-1]) != fingerprint([("a.png", 1), ("b.png", 0)])
     path.write_text("0 1")
     before = fingerprint(lines())
     assert before.contents

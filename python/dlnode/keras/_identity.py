@@ -104,7 +104,7 @@ class Identity:
         return any(_variables.has_values(_checkpoints.weights(path), t.trained) for path, _ in checkpoints)
 
     def _has_data(self, run: Run, given: Json, data: Data) -> bool:
-        if given.get("left", {}).get(data.name) == self.objects[data.name] and data.name in self.sources:
+        if given.get("left", {}).get(data.name) == self.objects[data.name]:
             return True
         old, new = given["data"][data.name], self._data(data)
         equal = {name for name in new if new[name] == old[name]}

@@ -89,7 +89,7 @@ class Fit:
             for callback, best in bests:  # some releases of Keras would keep it for the call that resumes
                 callback.best = best
             if self.first_run:
-                with contextlib.suppress(OSError):  # the disk is full, and the caller gets the first error
+                with contextlib.suppress(Exception):  # as for a full disk; the caller gets the first error
                     self.identity.note_interruption(self.first_run)
             raise
 
