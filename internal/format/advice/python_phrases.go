@@ -51,6 +51,7 @@ var phrases = []phrase{
 	forAll(`; press Ctrl-C again to kill the nodes`, ""),
 	forAll(`\bparameters with --threads \d+`, "parameters"),
 	forAll(`\. To continue, delete the states that .*`, ""),
+	forAll(`\bfrom the program that writes the feed\b.*`, "from Python"), // which is running, or there were no reader
 	forAll(`\ba reader to take the state of epoch\b`, "the callbacks of epoch"),
 	forAll(` \(min_nodes\)`, ""),
 	forAll(` at the addresses of --join\b|, since this node is itself a --join address`, ""),

@@ -35,6 +35,8 @@ func TestAPythonReaderGetsOnlyAdviceThatItCanFollow(t *testing.T) {
 		{"run directory /a is in use by dlnode train: stop it, or choose another directory with --dir",
 			"run directory /a is in use by another fit: stop it, or choose another directory with dir=", same},
 		{"run directory: /a/fit-1", "", same},
+		{"still waiting for batch 6 from the program that writes the feed. To continue, start that program again",
+			"still waiting for batch 6 from Python", same},
 		{"run directory: mkdir /a: read-only file system", "run directory: mkdir /a: read-only file system", same},
 		{"training 9 parameters with --threads 2 needs 3 GB (provide more memory, or use a smaller batch.microbatch, " +
 			"shorter samples, frozen layers or LoRA; see 'dlnode job show --summary JOB')",

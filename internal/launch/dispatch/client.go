@@ -57,6 +57,8 @@ type machine struct {
 	named   string      // the last trouble that was logged
 	done    *doneTask   // not yet passed to the steering
 	unwatch func()      // nil until a watcher has started
+
+	presence presence
 }
 
 // A connection is a link on which a machine has reported. Orders hold for one connection, since the next may lead to
@@ -159,6 +161,10 @@ func (c *client) reported(m *machine, conn *connection, r reply) {
 	}
 	r.Lines = nil
 	m.conn, m.report, m.trouble = conn, r, nil
+	m.presence.hear(time.Now(), r.Report)
+	for _, other := range c.machines {
+		other.presence.compare(&m.presence)
+	}
 }
 
 // disconnect forgets all that a machine has reported.

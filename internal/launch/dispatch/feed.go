@@ -46,7 +46,7 @@ func chooseReceiver(machines []contact, last string, hasFailed bool) (receiver c
 			continue
 		}
 		world := 0
-		if m.Progress != nil {
+		if m.Progress != nil && m.Progress.Age == 0 { // the last view of a frozen node says nothing
 			world = m.Progress.World
 		}
 		if world > largest {

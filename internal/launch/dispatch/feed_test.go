@@ -14,6 +14,8 @@ func TestTheReceiverOfTheFeedChangesOnlyIfItFailsOrIsCutOff(t *testing.T) {
 		return contact{name: name, Report: host.Report{State: state}}
 	}
 	together := []contact{machine("a", 3), machine("b", 3), machine("c", 3)}
+	frozen := machine("a", 3)
+	frozen.Progress.Age = 2
 	for _, c := range []struct {
 		machines  []contact
 		last      string
@@ -25,6 +27,7 @@ func TestTheReceiverOfTheFeedChangesOnlyIfItFailsOrIsCutOff(t *testing.T) {
 		{together, "c", true, "a"},
 		{together[1:], "a", false, "b"},
 		{[]contact{machine("a", 1), machine("b", 2), machine("c", 2)}, "a", false, "b"},
+		{[]contact{frozen, machine("b", 2), machine("c", 2)}, "a", false, "b"},
 		{[]contact{{name: "starting"}}, "", false, ""},
 	} {
 		if got, _ := chooseReceiver(c.machines, c.last, c.hasFailed); got.name != c.want {

@@ -138,13 +138,15 @@ type contact struct {
 	host.Report
 }
 
-// contacts returns the connected machines. It must not be called by the goroutine that owns the client.
+// contacts returns the connected machines that are not left behind. It must not be called by the goroutine that owns
+// the client.
 func (c *client) contacts(ctx context.Context) []contact {
 	answer := make(chan []contact, 1)
 	c.post(ctx, func() {
 		var all []contact
-		for _, m := range c.filter(func(m *machine) bool { return m.conn != nil }) {
-			all = append(all, contact{m.Name, m.conn.peer(c.rec.dirOf(m.Node)), m.logs(c.dir), m.report.Report})
+		for _, m := range c.filter(func(m *machine) bool { return m.conn != nil && !m.presence.isLeftBehind() }) {
+			peer := m.presence.guard(m.conn.peer(c.rec.dirOf(m.Node)))
+			all = append(all, contact{m.Name, peer, m.logs(c.dir), m.report.Report})
 		}
 		answer <- all
 	})

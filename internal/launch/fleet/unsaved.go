@@ -39,7 +39,7 @@ func (f *Fleet) keepUnsaved(id, reason string) {
 		f.endWait = func() { cancel(); waiting.Wait() }
 	default:
 		f.endWait = f.giveUpOnRequest()
-		f.out.Print("Ctrl-C or SIGTERM gives up the unsaved steps")
+		f.out.Print("warning: the nodes wait for disk space; Ctrl-C or SIGTERM gives up the unsaved steps")
 		reason += "; Ctrl-C or SIGTERM gives it up"
 	}
 	if f.cfg.Warn != nil { // otherwise Display shows the event

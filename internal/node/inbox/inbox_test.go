@@ -102,22 +102,32 @@ func TestEachBlockLeavesTheWriterOnceAndMirrorsDeleteWhatItHasDeleted(t *testing
 	}
 }
 
-func TestACorruptBlockIsAnErrorOnceItIsNeededAndIsDeleted(t *testing.T) {
+func TestACorruptBlockIsAnErrorOnceItIsNeededAndOnlyACopyIsDeleted(t *testing.T) {
 	t.Parallel()
-	s := NewStore(t.TempDir())
-	write(t, s, 0, 2, 0)
+	writer, m := NewStore(t.TempDir()), Mirror{Store: NewStore(t.TempDir())}
+	write(t, writer, 0, 2, 0)
 	block := testjobs.Block(feed, 2, 4, 0)
 	block[len(block)-1] ^= 1
-	if err := os.WriteFile(s.path(2), block, 0o600); err != nil {
+	if err := os.WriteFile(writer.path(2), block, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	in := open(t, s)
-	mustGet(t, in, 0, 1)
-	if _, err := in.Batch(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "batch 3: it does not match") {
-		t.Errorf("got the error %v", err)
+	for _, first := range []uint64{0, 2} {
+		if _, err := m.CopyNext(t.Context(), writer.Answer, first); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if files.Exists(s.path(2)) {
-		t.Error("the corrupt block would keep the next process from copying it again")
+	for _, s := range []*Store{writer, m.Store} {
+		in := open(t, s)
+		mustGet(t, in, 0, 1)
+		if _, err := in.Batch(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "batch 3: it does not match") {
+			t.Errorf("got the error %v", err)
+		}
+	}
+	if files.Exists(m.Store.path(2)) {
+		t.Error("the corrupt copy would keep the next process from copying it again")
+	}
+	if !files.Exists(writer.path(2)) {
+		t.Error("the next process would wait forever for the writer's block")
 	}
 }
 

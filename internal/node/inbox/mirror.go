@@ -140,6 +140,11 @@ func (m *Mirror) copyBlock(ctx context.Context, from Source, e entry) (err error
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
+	if !m.Store.hasCopies() {
+		if err := files.Replace(m.Store.copiesMark(), nil); err != nil {
+			return err
+		}
+	}
 	defer m.Store.added.Send()
 	return files.Rename(temp, path)
 }

@@ -43,6 +43,11 @@ func (s *Store) path(first uint64) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%012d%s", first, blockSuffix))
 }
 
+// copiesMark is the empty file by which a Mirror tells other processes that the store is not the writer's.
+func (s *Store) copiesMark() string { return filepath.Join(s.dir, "mirrored") }
+
+func (s *Store) hasCopies() bool { return files.Exists(s.copiesMark()) }
+
 // list returns the first batch of each block, in ascending order.
 func (s *Store) list() (firsts []uint64, err error) {
 	entries, err := os.ReadDir(s.dir)
