@@ -310,13 +310,13 @@ def test_machines_follows_a_dataset_that_its_hook_changes() -> None:
 
 
 def test_the_advice_names_the_source_or_the_link() -> None:
-    def advice(waited: float, reading: float, is_remote: bool, tracing: float = 0) -> str:
-        feeder: Any = SimpleNamespace(samples=1000, seconds=reading, bytes=5e7, last_step=None)
+    def advice(waited: float, reading: float, is_remote: bool, tracing: float = 0, is_full: bool = False) -> str:
+        feeder: Any = SimpleNamespace(samples=1000, seconds=reading, bytes=5e7, last_step=None, has_been_full=is_full)
         feeder.position, feeder.tracing_seconds, feeder.programs = _blocks.Position(), tracing, {b"step"}
         pace, texts = _pace.Pace(feeder, is_remote), []
         for turn in range(3):  # the nodes had waited for an hour before this process began
             feed = {"samples": 1000 * turn, "seconds": 2 * turn, "waited_seconds": 3600 + waited * turn}
-            texts.append(pace.advice({"node": "a", "step": 1 + turn, "feed": feed}) or "")
+            texts.append(pace.advice({"node": "a", "generation": 0, "step": 1 + turn, "feed": feed}) or "")
         assert sum(map(bool, texts)) <= 1
         return "".join(texts)
 
@@ -324,3 +324,12 @@ def test_the_advice_names_the_source_or_the_link() -> None:
     assert "could train on 500 samples/s, but Python reads 100." in advice(8, 10, False)
     assert "the link from Python carries 100 (5.0 MB/s)" in advice(8, 1, True)
     assert "Python traces a step for each new shape" in advice(8, 0.1, False, tracing=10)
+    assert "a faster disk" in advice(8, 1, False, is_full=True)
+    assert "free some CPU cores" in advice(8, 1, False)
+
+
+def test_a_wait_for_a_lost_node_gives_no_advice() -> None:
+    pace = _pace.Pace(SimpleNamespace(position=_blocks.Position()), is_remote=True)  # type: ignore[arg-type]
+    for generation, step, waited in (1, 1, 0), (1, 2, 0), (2, 2, 0), (2, 3, 15), (2, 9, 15):
+        feed = {"samples": 1000 * step, "seconds": step, "waited_seconds": waited}
+        assert not pace.advice({"node": "a", "generation": generation, "step": step, "feed": feed})

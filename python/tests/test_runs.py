@@ -2,6 +2,7 @@
 
 import os
 import select
+import shutil
 import signal
 import subprocess
 import sys
@@ -146,6 +147,19 @@ def test_early_stopping_in_python_resumes_with_its_logs_and_its_best_weights(tmp
     shorter, x, y = regression()
     assert hash_of(resumed) == hash_of(fit(shorter, x, y, epochs=2))
     assert np.array_equal(flat(model.weights), flat(shorter.weights))
+
+
+@pytest.mark.parametrize(("best", "is_lost"), [(1, True), (7, False)])
+def test_lost_best_weights_are_named_only_if_no_later_epoch_is_better(tmp_path, capsys, best, is_lost):
+    def hooks():
+        scoring = callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: logs.update(loss=abs(epoch - best)))
+        return [scoring, callbacks.EarlyStopping("loss", patience=9, restore_best_weights=True)]
+
+    interrupt(regression, tmp_path, epoch=4, epochs=9, callbacks=hooks())
+    (kept,) = tmp_path.glob("fit-1/best-epoch-*")
+    shutil.rmtree(kept)
+    fit(*regression(), epochs=9, dir=tmp_path, callbacks=hooks())
+    assert ("has not kept the weights of its best epoch" in capsys.readouterr().err) == is_lost
 
 
 def two_fits(directory, observer, **where):

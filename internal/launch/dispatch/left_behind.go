@@ -46,9 +46,12 @@ func (p *presence) compare(other *presence) {
 
 func (p *presence) isLeftBehind() bool { return p.current != nil && p.current.Err() != nil }
 
-// guard returns a peer whose calls fail once the machine is left behind. The machine must have reported.
+// guard returns a peer whose calls fail once the machine is left behind.
 func (p *presence) guard(peer host.Peer) host.Peer {
 	current := p.current
+	if current == nil { // it has not reported yet
+		return peer
+	}
 	return func(ctx context.Context, r pipe.Request) ([]byte, error) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import io
 import os
 import shutil
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any
 
 from dlnode._data import _encoding
 from dlnode._data._encoding import HASH_BYTES, HEADER, MAGIC, Flags, Tensors, hash_of
+from dlnode._data._waits import Disk
 from dlnode._json import Json
 from dlnode._run import _checkpoints
 
@@ -96,7 +98,9 @@ class Writer:
         self.blocks: collections.deque[int] = collections.deque()  # the first batch of each
         self.saves: collections.deque[int] = collections.deque()  # the ends of the batches that ask for checkpoints
         self.unsaved_bytes = self.unsaved_batches = 0  # since the last of those
-        self.file: BinaryIO | None = None  # of the block that is being written
+        self.needed = 0.0  # the argument of the latest call of `is_full`
+        self.disk = Disk(make_room=self._release)
+        self.file: io.BufferedWriter | None = None  # of the block that is being written
         self.first = 0  # its first batch
         self.named: dict[bytes, None] = {}  # the hashes of the programs that its batches name, in their order
         self.programs: dict[bytes, bytes] = {}  # the hash of each program that this process has written
@@ -144,15 +148,16 @@ class Writer:
 
         It deletes the blocks that one covers, as far as they precede the batch `needed`.
         """
+        self.needed = needed
         if self.saves and time.monotonic() - self.released_at > _RELEASE_SECONDS:
-            self._release(needed)
+            self._release()
         return len(self.saves) >= _MOST_SAVES
 
-    def _release(self, needed: float) -> None:
+    def _release(self) -> None:
         """Delete the blocks up to a checkpoint that a batch has asked for. No rollback returns to an earlier state."""
         self.released_at = time.monotonic()
         _, meta = next(_checkpoints.newest_first(self.run), (self.run, dict[str, Any]()))
-        while self.saves and self.saves[0] <= min(needed, meta.get("feed", {}).get("batches", 0)):
+        while self.saves and self.saves[0] <= min(self.needed, meta.get("feed", {}).get("batches", 0)):
             end = self.saves.popleft()
             while self.blocks and self.blocks[0] < end:
                 with contextlib.suppress(FileNotFoundError, PermissionError):  # on Windows, it may still be open
@@ -187,7 +192,7 @@ class Writer:
         if program not in self.programs:
             name, partial = hash_of([program]), self.directory / "program.partial"
             partial.unlink(missing_ok=True)
-            with partial.open("xb") as file:
+            with self.disk.create(partial) as file:
                 file.write(program)
                 file.flush()
                 os.fsync(file.fileno())
@@ -195,10 +200,10 @@ class Writer:
             self.programs[program] = name
         return self.programs[program]
 
-    def _begin_block(self) -> BinaryIO:
+    def _begin_block(self) -> io.BufferedWriter:
         partial = self.directory / "next.partial"
         partial.unlink(missing_ok=True)
-        self.file, self.first = partial.open("xb"), self.position.batches
+        self.file, self.first = self.disk.create(partial), self.position.batches
         self.file.write(bytes(HEADER.size))
         self.named.clear()
         return self.file
@@ -221,6 +226,5 @@ class Writer:
         """Drop the batches that no node has seen."""
         file, self.file = self.file, None
         if file:
-            with contextlib.suppress(OSError):  # the disk is full, which the caller has learned
-                file.close()
+            file.raw.close()
             Path(file.name).unlink(missing_ok=True)

@@ -18,6 +18,7 @@ import numpy as np
 from dlnode._data import _blocks
 from dlnode._data._blocks import Layout, Position, Writer
 from dlnode._data._encoding import Flags, Tensors, hash_of
+from dlnode._data._waits import Reminder
 from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._refusals import TranslationError, require
@@ -84,6 +85,8 @@ class Feeder:
         self.samples, self.bytes, self.seconds = 0, 0, 0.0  # that were read, and the time for that
         self.programs: set[bytes] = set()  # that those batches have brought
         self.tracing_seconds = 0.0  # for the batches that were the first to bring one; `seconds` leaves them out
+        self.has_been_full = False  # whether it has waited for a checkpoint
+        self._reminder = Reminder()
         self._first_batch = run.path / "first-batch"  # it has the hash of the values in that batch
 
     def open(self) -> None:
@@ -91,8 +94,10 @@ class Feeder:
         self.writer = Writer(self.run.path, self.layout, max(_blocks.LEAST_SAVE_BYTES, 2 * self.feed.state_bytes))
         self.position, self.saved_steps = self.writer.position, self.writer.saved_steps
         self.items = self._write_all(self.writer)
+        self._reminder.start()
 
     def close(self) -> None:
+        self._reminder.close()
         if self.writer:
             self.writer.close()
 
@@ -104,7 +109,9 @@ class Feeder:
         """Read the next batch, if that is allowed now. Report whether it was."""
         assert self.writer, "the feed is open"
         began, programs = time.monotonic(), len(self.programs)
-        has_read = not self.writer.is_full(self.needed_batch) and next(self.items, False)
+        is_full = self.writer.is_full(self.needed_batch)
+        self.has_been_full |= is_full
+        has_read = not is_full and next(self.items, False)
         if len(self.programs) > programs:
             self.tracing_seconds += time.monotonic() - began
         elif has_read:
@@ -225,7 +232,7 @@ class Feeder:
         """Yield the batches of a source's next epoch."""
         name = "validation_data" if validates else "x"
         try:
-            for batch in reader.epoch():
+            for batch in self._reminder.watching(name, reader.epoch()):
                 yield self._convert(batch, validates)
         except TranslationError as error:
             raise _SourceError(ValueError(f"a later batch of {name}: {error.parts[0]}")) from None

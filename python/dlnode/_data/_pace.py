@@ -14,11 +14,16 @@ class Pace:
     def __init__(self, feeder: Feeder, is_remote: bool) -> None:
         self.feeder, self.is_remote = feeder, is_remote
         self.first: Json | None = None  # the progress report with which the comparison begins
+        self.generation = self.view_step = 0  # of the latest view, and the step at which it was first reported
         self.has_advised = False
 
     def advice(self, progress: Json) -> str | None:
         """Return a message if a progress report is the first to show that the nodes mostly wait."""
         if self.has_advised or not progress.get("feed") or progress["step"] <= self.feeder.position.steps:
+            return None
+        if progress["generation"] != self.generation:  # a wait for a lost node says nothing about the data
+            self.generation, self.first, self.view_step = progress["generation"], None, progress["step"]
+        if progress["step"] <= self.view_step:
             return None
         first = self.first
         if not first or first["node"] != progress["node"] or first["feed"]["samples"] > progress["feed"]["samples"]:
@@ -46,4 +51,7 @@ class Pace:
             return f"the link from Python carries {delivered:,.0f} ({megabytes:,.1f} MB/s). {remedy}"
         if feeder.last_step is not None:
             return f"get {delivered:,.0f}, since the feed waits for the callbacks for batches. Use larger batches"
-        return f"get {delivered:,.0f}, although Python reads {read:,.0f}. Pass dir= with a directory on a faster disk"
+        rates = f"get {delivered:,.0f}, although Python reads {read:,.0f}"
+        if feeder.has_been_full:
+            return f"{rates}, since the feed waits for checkpoints. Pass dir= with a directory on a faster disk"
+        return f"{rates}. Python gets too little time for that, so speed up its callbacks, or free some CPU cores"

@@ -259,6 +259,7 @@ class EpochCallbacks:
         checkpoint, hooks = self.run.path / result["checkpoint"], self.hooks
         self._catch_up(self.history.of(_checkpoints.meta(checkpoint)) + result.get("cut", []))
         self.weights.recover_best(checkpoint, self.ended)
+        self.weights.say_if_best_is_lost()
         if not self.is_altered:
             self.weights.load(checkpoint)
         self.is_altered |= self.weights.apply_averages()

@@ -139,6 +139,8 @@ class Follower:
             self.progress.say(self.t.in_keras_terms(message.text))
 
     def _progress(self, report: Json) -> None:
+        if self.placement.size > 1:
+            self.progress.show_nodes(report["world"], self.placement.size)
         if self.epochs.is_resuming and report["world"] and (self.feeder or self.callbacks.for_batches):
             self.epochs.resume(report["epoch"])
         if not self.callbacks.needs_weights or report["epoch"] == self.epochs.begun:

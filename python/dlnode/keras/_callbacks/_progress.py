@@ -21,6 +21,13 @@ class Progress:
         self.epoch = 0  # the latest one that was shown
         self.bar: Any = None  # of that epoch, until it ends
         self.is_in_line = False
+        self.world = 0  # the latest number of nodes that was shown
+
+    def show_nodes(self, world: int, started: int) -> None:
+        """Say how many nodes train, if that has changed. Between two views, `world` is 0."""
+        if self.verbose and world not in (0, self.world):
+            self.world = world
+            self.say(f"{world} of {max(world, started)} nodes take part in the steps")
 
     def begin(self, epoch: int) -> None:
         if self.verbose and epoch > self.epoch:

@@ -25,6 +25,7 @@ class Weights:
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
         self.tensors, self.trained, self.optimizer = t.tensors, t.trained, t.optimizer
         self.others = t.other_tensors(step=1)
+        self.lost_best: int | None = None  # the epoch for whose weights `recover_best` has taken later ones
 
     def load(self, checkpoint: Path) -> None:
         """Put the trained weights and the optimizer state of a checkpoint into the model."""
@@ -95,9 +96,14 @@ class Weights:
         else:
             self._load(_checkpoints.weights(checkpoint), self.trained)
             if self.callbacks.stops_in_python:
-                self.say("the run has not kept the weights of its best epoch, so the model has later ones")
+                self.lost_best = best
             else:  # a checkpoint lacks these once the job has restored them
                 tensors = {f"best/{name}": tensor for name, tensor in self.trained.items()}
                 self._load(checkpoint / "state.safetensors", tensors)
         self.callbacks.stopping.best_weights = self.model.get_weights()
         self.hooks.hashes[self.numbers[best - 1]] = sha256
+
+    def say_if_best_is_lost(self) -> None:
+        """Only the end of a fit shows that, since a resumed run may still reach a better epoch."""
+        if self.lost_best is not None and self.lost_best == self._best_epoch():
+            self.say("the run has not kept the weights of its best epoch, so the model has later ones")
