@@ -312,6 +312,7 @@ def test_machines_follows_a_dataset_that_its_hook_changes() -> None:
 def test_the_advice_names_the_source_or_the_link() -> None:
     def advice(waited: float, reading: float, is_remote: bool, tracing: float = 0, is_full: bool = False) -> str:
         feeder: Any = SimpleNamespace(samples=1000, seconds=reading, bytes=5e7, last_step=None, has_been_full=is_full)
+        feeder.has_lacked_space = False
         feeder.position, feeder.tracing_seconds, feeder.programs = _blocks.Position(), tracing, {b"step"}
         pace, texts = _pace.Pace(feeder, is_remote), []
         for turn in range(3):  # the nodes had waited for an hour before this process began
@@ -329,7 +330,8 @@ def test_the_advice_names_the_source_or_the_link() -> None:
 
 
 def test_a_wait_for_a_lost_node_gives_no_advice() -> None:
-    pace = _pace.Pace(SimpleNamespace(position=_blocks.Position()), is_remote=True)  # type: ignore[arg-type]
+    feeder: Any = SimpleNamespace(position=_blocks.Position(), has_lacked_space=False)
+    pace = _pace.Pace(feeder, is_remote=True)
     for generation, step, waited in (1, 1, 0), (1, 2, 0), (2, 2, 0), (2, 3, 15), (2, 9, 15):
         feed = {"samples": 1000 * step, "seconds": step, "waited_seconds": waited}
         assert not pace.advice({"node": "a", "generation": generation, "step": step, "feed": feed})

@@ -23,6 +23,7 @@ var phrases = []phrase{
 	forAll(`^run directory: [^:]*(?::\\.*)?$`, ""),
 	forAll(`^(?:this computer is needed|the run now continues without|the run has been copied to) .*`, ""),
 	forAll(`^waiting for the coordinator \S+ to propose a view$`, ""),
+	forAll(`^(?:\S+: )?gossip: Failed fallback TCP ping: .*`, ""), // the loss of that node has its own message
 	forAll(`^advice: a new run with .*`, ""),
 	forAll(`^generation \d+: `, ""),
 	forKeras(`^(?:data: arrays, |weights: \d+ of ).*`, ""),

@@ -35,6 +35,7 @@ func TestAPythonReaderGetsOnlyAdviceThatItCanFollow(t *testing.T) {
 		{"run directory /a is in use by dlnode train: stop it, or choose another directory with --dir",
 			"run directory /a is in use by another fit: stop it, or choose another directory with dir=", same},
 		{"run directory: /a/fit-1", "", same},
+		{"b: gossip: Failed fallback TCP ping: timeout 1s: read tcp: i/o timeout", "", same},
 		{"still waiting for batch 6 from the program that writes the feed. To continue, start that program again",
 			"still waiting for batch 6 from Python", same},
 		{"run directory: mkdir /a: read-only file system", "run directory: mkdir /a: read-only file system", same},

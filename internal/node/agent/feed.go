@@ -4,6 +4,7 @@ import (
 	"context"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/internal/data/batches"
@@ -12,6 +13,8 @@ import (
 	"github.com/dlnode/dlnode/internal/node/inbox"
 	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/node/replica"
+	"github.com/dlnode/dlnode/internal/sys/notify"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // openFeed starts to receive the batches that follow a state, and returns replica.HostConfig.Feed.
@@ -42,19 +45,38 @@ func (a *agent) openFeed(s *step.State) replica.Feeder {
 	}
 }
 
-// feedSources returns the other nodes of the run as a ring of names has them, backward from this node.
+// feedSources returns the other nodes of the run as a ring of names has them, backward from this node. It omits a node
+// that the view has lost: if that is frozen, gossip knows it for much longer, and each request to it would hang.
 func (a *agent) feedSources() (sources []inbox.Source) {
-	others := a.others()
+	others := slices.DeleteFunc(a.others(), func(f view.Fact) bool { return hasLost(a.server.status.Load(), f) })
 	before := slices.IndexFunc(others, func(f view.Fact) bool { return f.ID > a.cfg.Gossip.Name })
 	if before < 0 {
 		before = len(others)
 	}
 	for _, f := range slices.Backward(slices.Concat(others[before:], others[:before])) {
 		sources = append(sources, func(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			go func() {
+				for notify.Wait(ctx, nil, lostSourceCheck) {
+					if hasLost(a.server.status.Load(), f) {
+						cancel()
+					}
+				}
+			}()
 			return pull.Feed.Join(name).Get(ctx, a.client, f.Addr, offset, length)
 		})
 	}
 	return sources
+}
+
+// lostSourceCheck is how often a request for the feed looks whether its source is lost.
+const lostSourceCheck = 200 * time.Millisecond
+
+// hasLost reports whether a node has failed, and has not become a member again. status may be nil.
+func hasLost(status *report.Status, f view.Fact) bool {
+	isIt := func(m report.MemberStatus) bool { return m.Node == f.ID && m.Incarnation == f.Incarnation }
+	return status != nil && slices.ContainsFunc(status.Lost, isIt) && !slices.ContainsFunc(status.Members, isIt)
 }
 
 // answerFeed serves pull.Feed.

@@ -105,6 +105,10 @@ class Feeder:
     def written(self) -> Position:
         return self.writer.position if self.writer else self.position
 
+    @property
+    def has_lacked_space(self) -> bool:
+        return bool(self.writer and self.writer.disk.has_been_full)
+
     def advance(self) -> bool:
         """Read the next batch, if that is allowed now. Report whether it was."""
         assert self.writer, "the feed is open"

@@ -21,6 +21,8 @@ class Pace:
         """Return a message if a progress report is the first to show that the nodes mostly wait."""
         if self.has_advised or not progress.get("feed") or progress["step"] <= self.feeder.position.steps:
             return None
+        if self.feeder.has_lacked_space:  # that wait is part of all rates
+            return None
         if progress["generation"] != self.generation:  # a wait for a lost node says nothing about the data
             self.generation, self.first, self.view_step = progress["generation"], None, progress["step"]
         if progress["step"] <= self.view_step:

@@ -23,6 +23,7 @@ class Disk:
 
     def __init__(self, make_room: Callable[[], None]) -> None:
         self.make_room = make_room
+        self.has_been_full = False
 
     def create(self, path: Path) -> io.BufferedWriter:
         """Return a new file. Closing its attribute `raw` drops what it has not written yet."""
@@ -38,7 +39,7 @@ class Disk:
                     raise
             if not has_waited:
                 say(f"the disk of {path.parent} is full. The fit continues as soon as it has space, or Ctrl-C ends it")
-            has_waited = True
+            has_waited = self.has_been_full = True
             time.sleep(_RETRY_SECONDS)
             self.make_room()
 
