@@ -52,8 +52,10 @@ func takingRows(f *program.Function, states, samples int) *program.Function {
 	renumbered := func(values []program.Value) []program.Value {
 		values = slices.Clone(values)
 		for i, v := range values {
-			if values[i] += program.Value(added); int(v) < len(inputs) {
+			if int(v) < len(inputs) {
 				values[i] = inputs[v]
+			} else {
+				values[i] += program.Value(added)
 			}
 		}
 		return values
