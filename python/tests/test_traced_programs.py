@@ -131,14 +131,13 @@ def test_sequences_of_several_lengths(training: tuple[int, ...], validation: tup
     assert_same_training(program, microbatch=8)
 
 
-def test_a_sample_beyond_the_room_ends_the_fit_with_the_trained_weights() -> None:
-    def batches() -> Iterator[Any]:
-        yield from Lengths(2, 2, 3, 3, 3, 5000).batches
+def test_a_later_sample_may_be_far_longer_than_the_first_ones() -> None:
+    def program() -> Any:
+        model, batches = averaging(), Lengths(2, 2, 3, 3, 3, 5000).batches
+        model(batches[0][0])
+        return model, {"x": (batch for batch in batches), "steps_per_epoch": len(batches), "epochs": 1}
 
-    model = averaging()
-    with pytest.raises(ValueError, match="a later batch of x: a sample has 5001 values.*pad all to one length"):
-        fit(model, batches())
-    assert flat([model.optimizer.iterations]) == 4
+    assert_same_training(program)
 
 
 @needs_tensorflow
