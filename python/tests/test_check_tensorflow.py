@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import keras
 import numpy as np
 import pytest
-from captured import around, assert_same_gradients, capture, floats, run
+from captured import around, assert_same_gradients, capture, floats, integers, run
 from common import fit, stack
+from dlnode._run._probe import plan_step
 from dlnode.keras import ProgramError, TranslationError
 from dlnode.keras._traced._stored import initial_arrays
 from keras import layers
@@ -59,13 +62,25 @@ def test_a_step_fails_where_tensorflow_does(function: Callable[[Any], Any], mess
         run(captured.file, state, [invalid])
 
 
-def test_an_index_beyond_an_embedding_ends_the_fit_with_its_layer(capfd: pytest.CaptureFixture[str]) -> None:
+def test_an_index_beyond_an_embedding_ends_the_fit_with_its_layer() -> None:
     parts = layers.Embedding(5, 2, name="words"), layers.Flatten(), layers.Dense(1)
     model = stack((1,), *parts, optimizer=keras.optimizers.Nadam())
     x = np.arange(16)[:, None] // 3
     with pytest.raises(ProgramError, match="step 1: Embedding 'words': an index is out of range"):
         fit(model, x, x, batch_size=8, microbatch=2, shuffle=False)
-    assert "cannot be divided" not in capfd.readouterr().err
+
+
+def test_a_loop_with_checked_indices_is_still_divided(tmp_path: Path) -> None:
+    def decoded(ids: Any) -> Any:
+        def advance(i: Any, total: Any) -> Any:
+            logits = tf.gather(np.eye(4, dtype="float32"), ids[:, i])
+            return i + 1, total + tf.nn.sparse_softmax_cross_entropy_with_logits(ids[:, i], logits)
+
+        return {"sum": tf.reduce_sum(tf.while_loop(lambda i, _: i < 9, advance, (0, tf.zeros(len(ids))))[1])}
+
+    file = capture(Logger(decoded), (integers(4, 9), None, None)).file
+    assert len(json.loads(file)["steps"][0]["assertions"]) == 3
+    assert plan_step(tmp_path, file, 1)["notes"] == []
 
 
 def test_operations_with_equal_seeds_draw_equal_numbers_in_each_step() -> None:

@@ -14,7 +14,7 @@ from dlnode._graph.hlo._module import Array, Instruction
 from dlnode._graph.hlo._rules import Call
 
 # HLO has neither assertions nor seeds, so a front end marks them with name scopes.
-ASSERTION_SCOPE = "dlnode_assertion_{}_"  # of a conversion to float32, which gives 1 if that assertion has failed
+ASSERTION_SCOPE = "dlnode_assertion_{}_"  # of a conversion to float32, which gives 1 where that assertion fails
 STREAM_SCOPE = "dlnode_stream_{}_"  # of a random operation; those with the same number draw the same values
 
 _ASSERTION = re.compile(ASSERTION_SCOPE.format(r"(\d+)"))
@@ -71,7 +71,7 @@ class Dialect:
         """Return how often an instruction violates each of its assertions, by message."""
         hlo = call.hlo
         if hlo.opcode == "convert" and (number := _ASSERTION.search(hlo.scope)):
-            return {self.assertions[int(number[1])]: result}
+            return {self.assertions[int(number[1])]: _count(b, result, result.lengths)}
         if self.checks_indices and hlo.opcode in ("gather", "scatter"):
             if _CHECKED.fullmatch(hlo.source_type()) or hlo.source_type().startswith(_SEGMENTS):
                 return _indices_out_of_range(b, call)
@@ -122,7 +122,10 @@ def _indices_out_of_range(b: Builder, call: Call) -> dict[str, Value]:
     if not call.hlo.source_type().startswith(_SEGMENTS):
         is_invalid = b.apply("or", is_invalid, b.apply("less", positions, 0))
     used = _dynamic.used_indices(call) if call.hlo.opcode == "scatter" else indices.lengths
-    invalid = _dynamic.masked(b, b.convert(is_invalid, "float32"), used, 0)
     sizes = [x.shape[axis] for axis in indexing["indexed"]]
     limit = "the length of its axis" if x.lengths or len(sizes) > 1 else sizes[0]
-    return {_OUT_OF_RANGE.format(limit): b.reduce("add", invalid, range(invalid.rank))}
+    return {_OUT_OF_RANGE.format(limit): _count(b, b.convert(is_invalid, "float32"), used)}
+
+
+def _count(b: Builder, ones: Value, lengths: _dynamic.Lengths) -> Value:
+    return b.reduce("add", _dynamic.masked(b, ones, lengths, 0), range(ones.rank))

@@ -17,16 +17,19 @@ from dlnode.keras._traced._tensorflow import _slices
 def marking(messages: list[str]) -> Iterator[None]:
     """Mark each assertion with the index at which its message is appended."""
 
+    def marked(condition: Any, message: str) -> Any:
+        """The converter counts the elements that are false. Unlike a conjunction, a sum keeps a loop divided."""
+        with tf.name_scope(ASSERTION_SCOPE.format(len(messages))):
+            violations = tf.cast(tf.logical_not(condition), "float32")
+        messages.append(message)
+        return tf.reduce_all(tf.equal(violations, 0))
+
     def create(original: Callable[..., Any], kind: str, name: str | None = None, **given: Any) -> Any:
         if kind == "Assert":
-            with tf.name_scope(ASSERTION_SCOPE.format(len(messages))):
-                violations = tf.cast(tf.logical_not(given["condition"]), "float32")
-            messages.append(_message(given["data"]))
-            given["condition"] = tf.equal(violations, 0)
+            given["condition"] = marked(given["condition"], _message(given["data"]))
         created = original(kind, name, **given)
-        if kind in _CONDITIONS:
-            for condition, text in _CONDITIONS[kind](created[2]):
-                tf.raw_ops.Assert(condition=tf.reduce_all(condition), data=[text])
+        for condition, message in _CONDITIONS[kind](created[2]) if kind in _CONDITIONS else ():
+            original("Assert", condition=marked(condition, message), data=[message])
         return created
 
     with _private.intercepted_operations(create):
@@ -37,7 +40,7 @@ def _message(data: list[Any]) -> str:
     """Return the constant texts of an assertion, without those that only introduce a value."""
     values = (tf.get_static_value(part) if tf.is_tensor(part) else part for part in data)
     texts = (tf.compat.as_text(value).strip() for value in values if isinstance(value, (str, bytes)))
-    told = [text.rstrip(":") for text in texts if text and not text.endswith("=")]
+    told = [text.rstrip(":.") for text in texts if text and not text.endswith("=")]
     return ": ".join(["an assertion has failed", *told])
 
 
