@@ -1,4 +1,4 @@
-"""What all front ends share needs no framework."""
+"""What all front ends share needs no framework, and each package can be read at a glance."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import dlnode
 
 PACKAGE = Path(dlnode.__file__).parent
 FRAMEWORKS = "jax", "keras", "sklearn", "tensorflow", "torch"
+MOST_MODULES = 15  # at the top of a front end, with its __init__.py
 
 
 def imports(path: Path) -> set[str]:
@@ -33,3 +34,9 @@ def test_the_command_imports_no_library() -> None:
     script = "import sys, dlnode.__main__; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
     assert libraries.isdisjoint(loaded)
+
+
+def test_a_front_end_has_few_modules_at_its_top() -> None:
+    counts = {name: len(list((PACKAGE / name).glob("*.py"))) for name in FRAMEWORKS}
+    assert counts["keras"]
+    assert {name: count for name, count in counts.items() if count > MOST_MODULES} == {}

@@ -9,11 +9,11 @@ import keras
 
 from dlnode._refusals import Refusals
 from dlnode._run._options import Options, require_positive
-from dlnode.keras import _overrides
 from dlnode.keras._arguments import Data, Epochs, Request, Sizing, limit
 from dlnode.keras._callbacks._roles import Callbacks
 from dlnode.keras._data._batches import Batch, split
 from dlnode.keras._data._source import Reading
+from dlnode.keras._libraries import _overrides
 from dlnode.keras._training import Fit
 
 

@@ -19,7 +19,7 @@ from dlnode._messages import say
 from dlnode._refusals import Refusals, TranslationError
 from dlnode._run._process import Placement
 from dlnode._run._workspace import Run, Workspace, has_runs_of_version, has_runs_with_inexact_batches
-from dlnode.keras import _legend, _optimizer, _strategy
+from dlnode.keras import _optimizer
 from dlnode.keras._announcements import announce, say_short_epochs
 from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._callbacks import _changes
@@ -29,8 +29,10 @@ from dlnode.keras._choice import Choice, check, choose
 from dlnode.keras._converted import Converted
 from dlnode.keras._data import _opening
 from dlnode.keras._data._sources import open_source
-from dlnode.keras._identity import Identity
-from dlnode.keras._jobs import Jobs
+from dlnode.keras._libraries import _strategy
+from dlnode.keras._runs import _legend
+from dlnode.keras._runs._identity import Identity
+from dlnode.keras._runs._jobs import Jobs
 
 
 class Fit:

@@ -11,9 +11,10 @@ from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._child import ProgramError
 from dlnode._run._workspace import Run, link_or_copy
-from dlnode.keras import _loading, _private, _variables
+from dlnode.keras import _private, _variables
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._converted import Converted
+from dlnode.keras._runs import _loading
 from dlnode.keras._variables import Tensor
 
 

@@ -15,7 +15,8 @@ import keras
 from dlnode._refusals import warn
 from dlnode._run import _options
 from dlnode._run._options import Options
-from dlnode.keras import _fit, _overrides
+from dlnode.keras import _fit
+from dlnode.keras._libraries import _overrides
 from dlnode.keras._objects import describe
 
 

@@ -13,11 +13,12 @@ from dlnode._messages import say
 from dlnode._refusals import TranslationError, warn
 from dlnode._run import _job_file
 from dlnode._run._workspace import Run, Workspace
-from dlnode.keras import _loading, _optimizer, _private, _variables, _versions
+from dlnode.keras import _optimizer, _private, _variables, _versions
 from dlnode.keras._arguments import Sizing
 from dlnode.keras._converted import Converted
 from dlnode.keras._data._opening import EXAMPLE, JobData
-from dlnode.keras._identity import Identity, Unidentified
+from dlnode.keras._runs import _loading
+from dlnode.keras._runs._identity import Identity, Unidentified
 
 _UNIDENTIFIED = (
     "x: {} may have trained on other data, since x begins with another batch, and has neither arrays nor file names "
