@@ -149,22 +149,40 @@ def test_a_loss_scale_optimizer_skips_a_batch_with_nan() -> None:
 # Python's state
 
 
-class Counter(Scale):
+class Counter(layers.Layer):  # type: ignore[misc]
     calls = 0
 
     def call(self, x: Any) -> Any:
         self.calls += 1
-        return -x if self.calls % 100 == 0 else x
+        return x if self.calls % 100 == 0 else x + x
 
 
 def rarely(x: Any) -> Any:
-    return -x if random.random() < 1e-9 else x
+    return x if random.random() < 1e-9 else x + x
 
 
 @pytest.mark.parametrize(("make", "changed"), [(Counter, ".calls"), (lambda: layers.Lambda(rarely), "random")])
 def test_a_counter_or_a_coin_of_an_eager_step_is_refused(make: Callable[[], Any], changed: str) -> None:
     model = stack((3,), layers.Dense(1), make(), run_eagerly=True)
-    assert f"{changed} in each step" in refusal(model, (samples(3), samples(1), None))
+    with pytest.raises(TranslationError, match=f"{changed} in each step"):
+        fit(model, samples(3), samples(1))
+
+
+def test_an_eager_model_is_translated_while_the_run_of_an_earlier_release_is_unfinished(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def train(on_epoch_end: Callable[..., Any]) -> None:
+        keras.utils.set_random_seed(1)
+        model = stack((3,), layers.Dense(1), layers.Lambda(lambda x: x + x), run_eagerly=True)
+        hook = callbacks.LambdaCallback(on_epoch_end=on_epoch_end)
+        fit(model, floats(8, 3), floats(8, 1), epochs=3, callbacks=[hook], dir=tmp_path)
+
+    monkeypatch.setattr("dlnode.keras._training.has_runs_with_inexact_batches", lambda _: True)
+    with monkeypatch.context() as earlier, pytest.raises(ZeroDivisionError):
+        earlier.setattr("dlnode.keras._table._obstacles.refuse_eager_code", lambda *_: None)
+        train(lambda epoch, _: 1 / (1 - epoch))
+    train(lambda *_: None)
+    assert [path.name for path in tmp_path.glob("fit-*")] == ["fit-1"]
 
 
 @pytest.mark.parametrize(("attribute", "runs"), [("factor", 2), ("unread", 1)])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import importlib
 import inspect
 from collections.abc import Iterable
 from typing import Any
@@ -25,6 +26,13 @@ def describe(thing: Any) -> str:
 def overrides(thing: Any, base: Any, method: str) -> bool:
     """Report whether the class of an object, or the object itself, replaces a method of a base class."""
     return getattr(getattr(thing, method, None), "__func__", None) is not getattr(base, method, None)
+
+
+def runs_eagerly(model: Any) -> bool:
+    """Report whether `model.fit` would run the model's Python code in each step."""
+    if keras.backend.backend() == "tensorflow":
+        return bool(model.run_eagerly or importlib.import_module("tensorflow").config.functions_run_eagerly())
+    return bool(model.run_eagerly or not model.jit_compile)
 
 
 def replaced_methods(thing: Any) -> list[str]:

@@ -59,6 +59,7 @@ def translate(request: Request, rules: Rules, refusals: Refusals) -> Translation
             first = without_bools(in_float32(training.first))
             is_assigned = not has_own_step and _build(model, training, refusals)
             inputs = _translate_calls(model, first, rules, refusals)
+            _obstacles.refuse_eager_code(request, inputs.trace, refusals)
     if not inputs:
         _obstacles.refuse_untraced(model, refusals)
     with refusals.about("the optimizer"):

@@ -10,8 +10,8 @@ import keras
 from dlnode._refusals import Refusals, require
 from dlnode.keras import _private
 from dlnode.keras._arguments import Request, refuse_steps
-from dlnode.keras._data._calls import is_custom, require_stateless
-from dlnode.keras._objects import describe, own_methods, replaced_methods
+from dlnode.keras._data._calls import Trace, is_custom, require_stateless
+from dlnode.keras._objects import describe, own_methods, replaced_methods, runs_eagerly
 from dlnode.keras._table import _augment, _inputs, _layers, _optimizers
 from dlnode.keras._table._network import Network
 
@@ -61,6 +61,17 @@ def _refuse_layer(layer: Any, is_trained: bool, refusals: Refusals) -> None:
         with refusals.about(name):
             replaced = replaced_methods(layer)
             require(not replaced, f"dlnode would not run its own {' and '.join(replaced)}")
+
+
+def refuse_eager_code(request: Request, traced: Trace, refusals: Refusals) -> None:
+    """Refuse custom code that Keras would run in each step. Only a traced step is searched for counters and coins."""
+    may_resume_older = request.training.reading.is_inexact  # earlier releases have translated such code
+    if may_resume_older or keras.backend.backend() == "torch" or not runs_eagerly(request.model):
+        return
+    in_keras = {id(part) for layer in traced.opaque for part in _private.all_layers(layer)}
+    for layer in _private.all_layers(request.model):
+        with refusals.about(describe(layer)):
+            require(not is_custom(layer) or id(layer) in in_keras, "Keras would run its code eagerly in each step")
 
 
 def refuse_untraced(layer: Any, refusals: Refusals, is_first: bool = True) -> None:

@@ -15,6 +15,7 @@ from dlnode._graph import _file, _random
 from dlnode._graph._functions import TYPES
 from dlnode._graph._state import Held
 from dlnode._refusals import Refusals, TranslationError, require
+from dlnode.keras._objects import runs_eagerly
 from dlnode.keras._private import all_layers
 from dlnode.keras._traced import _effects, _lower
 from dlnode.keras._traced._lower import Lowered
@@ -90,7 +91,7 @@ class Tracer:
             with _lower.refusing(step), step.origins.marking():
                 self.backend.build(step)
             lowered = _lower.lower(self.backend, step)
-            if self.backend.runs_eagerly(self.model):
+            if runs_eagerly(self.model):
                 _effects.require_constant(lowered, lambda: _lower.lower(self.backend, step))
         return lowered
 
@@ -133,7 +134,7 @@ class Captured:
 
         self.file = self.encode(steps)
         self.is_mixed_precision = any(step.is_mixed_precision for step in steps)
-        self.is_eager = tracer.backend.runs_eagerly(model)
+        self.is_eager = runs_eagerly(model)
         self.stated_bounds = list(dict.fromkeys(origin for step in steps for origin in step.stated_bounds))
 
     def tensors(self, batch: Batch) -> list[Any]:

@@ -45,10 +45,6 @@ def dtype(name: str) -> str:
     return str(jax.dtypes.canonicalize_dtype(name).name)
 
 
-def runs_eagerly(model: Any) -> bool:
-    return bool(model.run_eagerly or not model.jit_compile)
-
-
 def dense(gradient: Any) -> Any:
     return gradient
 

@@ -139,9 +139,6 @@ class Backend(Protocol):
     def dtype(self, name: str) -> str:
         """Return the type in which a step receives an array of a type."""
 
-    def runs_eagerly(self, model: Any) -> bool:
-        """Report whether `model.fit` would run the model's Python code in each step."""
-
     def dense(self, gradient: Any) -> Any:
         """Return a gradient as an ordinary tensor. That of an embedding may be sparse."""
 

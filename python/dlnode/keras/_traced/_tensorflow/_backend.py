@@ -11,6 +11,7 @@ import tensorflow as tf
 
 from dlnode._graph.hlo._dialect import Dialect
 from dlnode._refusals import TranslationError, first_sentence
+from dlnode.keras._objects import runs_eagerly
 from dlnode.keras._private import is_built_in
 from dlnode.keras._traced import _crop, _private
 from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs
@@ -57,10 +58,6 @@ def identity(variable: Any) -> Any:
 
 def dtype(name: str) -> str:
     return name
-
-
-def runs_eagerly(model: Any) -> bool:
-    return bool(model.run_eagerly or tf.config.functions_run_eagerly())
 
 
 def dense(gradient: Any) -> Any:
