@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from dlnode.keras import TranslationError
 from dlnode.keras._traced import _check, _lower, _probe
 from dlnode.keras._traced._stored import initial_arrays
 from keras import callbacks, layers, ops
+from numpy.random import rand
 
 pytestmark = pytest.mark.traced
 needs_jax = pytest.mark.skipif(keras.backend.backend() != "jax", reason="needs KERAS_BACKEND=jax")
@@ -166,6 +168,19 @@ def test_a_counter_or_a_coin_of_an_eager_step_is_refused(make: Callable[[], Any]
     model = stack((3,), layers.Dense(1), make(), run_eagerly=True)
     with pytest.raises(TranslationError, match=f"{changed} in each step"):
         fit(model, samples(3), samples(1))
+
+
+def test_an_eager_step_is_not_refused_for_the_draws_of_another_thread() -> None:
+    def beside_a_worker(x: Any) -> Any:
+        with ThreadPoolExecutor() as pool:
+            pool.submit(lambda: rand() + random.random()).result()
+        return x
+
+    model, batch = around(beside_a_worker)
+    model.run_eagerly = True
+    assert capture(model, batch).is_eager
+    model.apply.function = lambda x: beside_a_worker(x) if rand() < 2 else -x
+    assert "the generator of numpy.random in each step" in refusal(model, batch)
 
 
 def test_an_eager_model_is_translated_while_the_run_of_an_earlier_release_is_unfinished(

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import random
+import sys
+import threading
+import types
 from collections.abc import Callable, Iterator
+from typing import Any
 
 import numpy as np
 
@@ -12,7 +16,10 @@ from dlnode._graph._functions import Op
 from dlnode._graph._prune import all_ops
 from dlnode._refusals import TranslationError, require
 from dlnode.keras import _attributes
+from dlnode.keras._private import wrapped
 from dlnode.keras._traced._lower import Lowered
+
+_GENERATORS = random.Random, np.random.RandomState
 
 _REMEDY = "Draw random numbers with keras.random, and keep counters in variables"
 _CHANGING = f"its Python code gives another computation in each step. {_REMEDY}"
@@ -34,18 +41,53 @@ def require_constant(first: Lowered, trace_again: Callable[[], Lowered]) -> None
 
     Two equal traces do not prove that it has none: a counter or a coin may decide only every tenth step.
     """
-    before = _attributes.snapshot(first.step.model) | _generators()
-    second = trace_again()
-    after = _attributes.snapshot(first.step.model) | _generators()
+    model = first.step.model
+    drawn: list[str] = []
+    before = _attributes.snapshot(model)
+    with _watching(random, random.getstate, drawn), _watching(np.random, _numpy_state, drawn):
+        second = trace_again()
+    after = _attributes.snapshot(model)
     _require_same(first, second)
-    for name in before:
-        reason = f"it changes {name} in each step, but the nodes do not run its Python code. {_REMEDY}"
-        require(after.get(name, before[name]) == before[name], f"{first.step.method}: {reason}")
+    changed = [name for name in before if after.get(name, before[name]) != before[name]] + drawn
+    if changed:
+        reason = f"it changes {changed[0]} in each step, but the nodes do not run its Python code. {_REMEDY}"
+        raise TranslationError(f"{first.step.method}: {reason}")
 
 
-def _generators() -> dict[str, str]:
-    numpy = [np.asarray(part).tolist() for part in np.random.get_state()]
-    return {"the generator of Python's random": repr(random.getstate()), "the generator of numpy.random": repr(numpy)}
+@contextlib.contextmanager
+def _watching(module: types.ModuleType, state: Callable[[], Any], drawn: list[str]) -> Iterator[None]:
+    """Append the name of a module's global generator if the block has drawn from it.
+
+    The workers of a dataset may draw at the same time, so a change of its state alone does not show that.
+    """
+    threads: set[int] = set()
+
+    def noting_thread(draw: Callable[..., Any]) -> Callable[..., Any]:
+        def call(*args: Any, **kwargs: Any) -> Any:
+            threads.add(threading.get_ident())
+            return draw(*args, **kwargs)
+
+        return call
+
+    with contextlib.ExitStack() as stack:
+        for owner, name in _names_of_draws(module):
+            stack.enter_context(wrapped(owner, name, noting_thread))
+        before = state()
+        yield
+        if state() != before and (not threads or threading.get_ident() in threads):
+            drawn.append(f"the generator of {module.__name__}")
+
+
+def _names_of_draws(module: types.ModuleType) -> list[tuple[types.ModuleType, str]]:
+    """Return the globals that hold a method of a module's generator, also in the modules that have imported it."""
+    methods = [value for name, value in vars(module).items() if not name.endswith("state")]
+    draws = {id(method) for method in methods if isinstance(getattr(method, "__self__", None), _GENERATORS)}
+    owners = [owner for owner in list(sys.modules.values()) if type(owner) is types.ModuleType]
+    return [(owner, name) for owner in owners for name, value in list(vars(owner).items()) if id(value) in draws]
+
+
+def _numpy_state() -> list[Any]:
+    return [np.asarray(part).tolist() for part in np.random.get_state()]
 
 
 def _require_same(first: Lowered, second: Lowered) -> None:
