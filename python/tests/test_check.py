@@ -52,6 +52,18 @@ def regression(**arguments: Any) -> tuple[Any, dict[str, Any]]:
 # Injected errors
 
 
+def inject(corrupt: Callable[[str, Op], None], monkeypatch: pytest.MonkeyPatch) -> None:
+    lower = _lower.lower
+
+    def wrongly(backend: Any, step: Any) -> Any:
+        lowered = lower(backend, step)
+        for op in all_ops(lowered.function):
+            corrupt(step.kind, op)
+        return lowered
+
+    monkeypatch.setattr(_lower, "lower", wrongly)
+
+
 def in_the_optimizer(kind: str, op: Op) -> None:
     if op.code == "sqrt" and op.origin == "Adam":
         op.code = "abs"
@@ -78,18 +90,30 @@ def in_a_log(kind: str, op: Op) -> None:
 def test_a_wrong_conversion_fails_the_check(
     corrupt: Callable[[str, Op], None], message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    lower = _lower.lower
-
-    def wrongly(backend: Any, step: Any) -> Any:
-        lowered = lower(backend, step)
-        for op in all_ops(lowered.function):
-            corrupt(step.kind, op)
-        return lowered
-
-    monkeypatch.setattr(_lower, "lower", wrongly)
+    inject(corrupt, monkeypatch)
     model, arguments = regression(metrics=[spread])
     with pytest.raises(TranslationError, match=f"the check on the first batch: {message}"):
         fit(model, **arguments)
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"learning_rate": keras.optimizers.schedules.CosineDecay(0.0, 9, warmup_target=0.01, warmup_steps=1000)},
+        {"learning_rate": 0.0},
+        {"gradient_accumulation_steps": 3},
+    ],
+)
+def test_the_check_sees_an_update_that_the_first_step_lacks(
+    settings: dict[str, Any], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    model = stack((3,), layers.Dense(2), optimizer=keras.optimizers.Adam(**settings))
+    batch = samples(3), samples(2), None
+    captured = capture(model, batch)
+    _check._compare(captured, "train", _probe.probe(captured, batch), tmp_path)
+    inject(in_the_optimizer, monkeypatch)
+    with pytest.raises(TranslationError, match="the next value of .*kernel"):
+        _check._compare(captured, "train", _probe.probe(captured, batch), tmp_path)
 
 
 def test_a_small_gradient_with_the_wrong_sign_fails_the_check_but_rounding_does_not() -> None:

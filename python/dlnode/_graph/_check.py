@@ -79,6 +79,12 @@ class Reference:
             found["state"][name] = state_error(got.state[name], self.outcome.state[name], self.before[name])
         return found
 
+    def unchecked_updates(self) -> int:
+        """Count the variables with a gradient that change so little that a step without their update would pass."""
+        names = [name.removeprefix(GRADIENT) for name in self.outcome.logs if name.startswith(GRADIENT)]
+        errors = (state_error(self.before[name], self.outcome.state[name], self.before[name]) for name in names)
+        return sum(error <= _TOLERANCES["state"] for error in errors)
+
     def disagreement(self, got: Outcome) -> str | None:
         """Describe the first result that rounding does not explain, if there is one."""
         errors = self.errors(got)

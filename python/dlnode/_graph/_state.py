@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -9,6 +10,8 @@ import numpy as np
 Arrays = dict[str, Any]  # by the names of the state
 
 WEIGHT_ROLES = "trainable", "weight"
+
+LATER_STEP = 37  # at which schedules and warm-ups differ from their start
 
 
 class Held:
@@ -48,3 +51,15 @@ def encoded(entry: Entry, value: Any) -> Any:
 def decoded(entry: Entry, stored: Any) -> Any:
     array = stored if entry.dtype == "float32" else stored.astype("uint8").view(entry.dtype)
     return array.reshape(entry.shape)
+
+
+def with_later_optimizers(entries: Iterable[Entry], state: Arrays, steps: int, moment: float) -> Arrays:
+    """Return a state whose optimizers have counted more steps, and have a value in the moments that were all 0."""
+    later = dict(state)
+    for entry in entries:
+        value = state[entry.name]
+        if entry.role == "optimizer" and entry.dtype == "float32" and not value.any():
+            later[entry.name] = np.full_like(value, moment)
+        elif entry.role == "optimizer" and value.dtype.kind in "iu":
+            later[entry.name] = np.asarray(value + steps, value.dtype)
+    return later

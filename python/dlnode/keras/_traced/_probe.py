@@ -8,6 +8,7 @@ from equal gradients, and a later part of the step, such as the second half of a
 from __future__ import annotations
 
 import contextlib
+import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -15,9 +16,9 @@ import keras
 import numpy as np
 
 from dlnode._graph._check import GRADIENT, Outcome, Reference
-from dlnode._graph._state import Arrays
+from dlnode._graph._state import LATER_STEP, Arrays, with_later_optimizers
 from dlnode._refusals import require
-from dlnode.keras._private import optimized_variables
+from dlnode.keras._private import optimized_variables, step_counter
 from dlnode.keras._traced import _lower, _private
 from dlnode.keras._traced._capture import Batch, Captured
 from dlnode.keras._traced._effects import restoring_generators
@@ -57,12 +58,24 @@ def probe(captured: Captured, batch: Batch, kind: str = "train") -> Probe:
         values, logs = function([before[entry.name] for entry in entries], tensors)
         return Outcome({entry.name: np.asarray(value, entry.dtype) for entry, value in zip(entries, values)}, logs)
 
-    before = state.read()
-    for entry in entries:
-        if entry.role == "optimizer" and entry.dtype == "float32" and entry.shape and not before[entry.name].any():
-            before[entry.name][...] = _MOMENT
-    compared = [entry for entry in entries if entry.role != "metric"]  # the logs show the metrics
-    return Probe(file, tensors, Reference(compared, before, run, run(before)))
+    def reference_after(steps: int) -> Reference:
+        before = with_later_optimizers(entries, state.read(), steps, _MOMENT)
+        compared = [entry for entry in entries if entry.role != "metric"]  # the logs show the metrics
+        return Reference(compared, before, run, run(before))
+
+    reference = reference_after(0)
+    if unchecked := reference.unchecked_updates():  # as in a warm-up, or while gradients are accumulated
+        later = reference_after(_steps_until_later_update(tracer.origins.optimizers))
+        reference = later if later.unchecked_updates() < unchecked else reference
+    return Probe(file, tensors, reference)
+
+
+def _steps_until_later_update(optimizers: Sequence[Any]) -> int:
+    """Return after how many steps a warm-up is under way, and the next step ends each accumulation of gradients."""
+    accumulating = [optimizer for optimizer in optimizers if optimizer.gradient_accumulation_steps]
+    period = math.lcm(*(optimizer.gradient_accumulation_steps for optimizer in accumulating))
+    done = int(step_counter(accumulating[0]).numpy()) if accumulating else 0
+    return LATER_STEP * period + (-done - 1) % period
 
 
 class _Recorder:

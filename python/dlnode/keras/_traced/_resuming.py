@@ -17,7 +17,7 @@ import numpy as np
 
 from dlnode._graph import _compare
 from dlnode._graph._file import from_text
-from dlnode._graph._state import Arrays
+from dlnode._graph._state import LATER_STEP, Arrays, with_later_optimizers
 from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode._run import _job_file
@@ -40,8 +40,6 @@ _STATE_TOLERANCE = 0.01
 
 # Moments of 0 would hide the settings of an optimizer, and turn the rounding error of a gradient into a whole step.
 _MOMENT = 1e-4
-
-_LATER_STEP = 37  # at which schedules and warm-ups differ from their start
 
 
 def key(t: Tracing, job: Json, sizing: Sizing) -> str:
@@ -126,12 +124,13 @@ def _is_same(t: Tracing, stored: Json, traced: Json, may_differ: bool, directory
     # One batch shows neither the end of a schedule nor a threshold that it does not reach, but the constants do.
     if not may_differ or _compare.constants(old) != _compare.constants(new):
         return False
-    return all(_agree(t, stored, traced, later, directory / str(later)) for later in (0, _LATER_STEP))
+    return all(_agree(t, stored, traced, later, directory / str(later)) for later in (0, LATER_STEP))
 
 
 def _agree(t: Tracing, stored: Json, traced: Json, later: int, directory: Path) -> bool:
     """Report whether two steps give the same logs and next state for the first batch, some steps after the start."""
-    entries, state, size = t.captured.state.entries, _state_after(t, later), stored["batch_size"]
+    entries, size = t.captured.state.entries, stored["batch_size"]
+    state = with_later_optimizers(entries, t.captured.state.read(), later, _MOMENT)
     batch = t.captured.tensors(t.examples[stored["kind"]].map(lambda a: np.resize(a, (size, *a.shape[1:]))))
     outputs = zip(entries, stored["function"]["outputs"], traced["function"]["outputs"])
     changed = [i for i, (entry, old, new) in enumerate(outputs) if (old, new) != (i, i) and state[entry.name].size]
@@ -149,14 +148,3 @@ def _agree(t: Tracing, stored: Json, traced: Json, later: int, directory: Path) 
 
     got, wanted = results(stored, "stored"), results(traced, "traced")
     return all(map(is_close, wanted))
-
-
-def _state_after(t: Tracing, steps: int) -> Arrays:
-    """Return the present state, whose optimizers have counted more steps, and have a small value in empty moments."""
-    state = t.captured.state.read()
-    for entry in t.captured.state.entries:
-        if entry.role == "optimizer" and entry.dtype == "float32" and not state[entry.name].any():
-            state[entry.name][...] = _MOMENT
-        elif entry.role == "optimizer" and state[entry.name].dtype.kind in "iu":
-            state[entry.name][...] += steps
-    return state
