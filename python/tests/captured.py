@@ -136,9 +136,9 @@ def assert_same_gradients(model: Any, batch: Batch) -> Captured:
     return captured
 
 
-def assert_same_training(model: Any, batch: Batch) -> Captured:
+def assert_same_training(model: Any, batch: Batch, **options: Any) -> Captured:
     """Compare the state and the logs after two steps with those of `model.fit`."""
-    captured = capture(model, batch)
+    captured = capture(model, batch, **options)
     state = initial_arrays(captured.state)
     for _ in range(2):
         state, logs = run(captured.file, state, captured.tensors(batch))

@@ -260,9 +260,9 @@ def test_exclusive_and_reversed_sums_have_the_gradients_of_keras() -> None:
     assert_same_gradients(*around(lambda x: tf.cumsum(x, 1, exclusive=True) * tf.cumsum(x, 0, True, reverse=True)))
 
 
-def test_rmsprop_trains_an_embedding_with_repeated_tokens_as_in_keras() -> None:
+def test_the_rules_of_stored_runs_train_repeated_tokens_as_tensorflow_does() -> None:
     model = stack((3,), layers.Embedding(5, 2), optimizer="rmsprop")
-    assert_same_training(model, (integers(4, 3), floats(3, 2), None))
+    assert_same_training(model, (integers(4, 3), floats(3, 2), None), follows_kernels=False)
 
 
 def test_all_equal_maxima_of_a_volume_get_the_gradient_as_in_tensorflow() -> None:

@@ -155,3 +155,43 @@ def test_masked_tensors_keep_their_lengths() -> None:
 
     masks = [np.random.permutation(np.arange(6) < count).astype("float32") for count in (6, 4, 2)]
     assert_same_logs(summaries, *((floats(3), mask, None) for mask in masks))
+
+
+# Errors of TensorFlow
+
+
+def trained(model: Any, batch: Any, **options: Any) -> Any:
+    """Return the first weight after one traced step."""
+    captured = capture(model, batch, **options)
+    return run(captured.file, initial_arrays(captured.state), captured.tensors(batch))[0]["trainable/0"]
+
+
+@pytest.mark.parametrize("settings", [{}, {"clipnorm": 0.1}])
+def test_an_optimizer_adds_the_repeated_rows_of_an_embedding_first(settings: dict[str, Any]) -> None:
+    ids, y = integers(4, 3), floats(3, 2)
+    model = stack((3,), layers.Embedding(5, 2), optimizer=keras.optimizers.Adagrad(0.1, 0.01, **settings))
+    peer = stack((3, 5), layers.Dense(2, use_bias=False), optimizer=keras.optimizers.Adagrad(0.1, 0.01, **settings))
+    peer.set_weights(model.get_weights())
+    peer.train_on_batch(np.eye(5)[ids], y)
+    np.testing.assert_allclose(trained(model, (ids, y, None)), peer.get_weights()[0], atol=1e-6)
+    assert_same_gradients(model, (ids, y, None))
+
+
+def test_an_optimizer_for_sparse_gradients_still_gets_them() -> None:
+    class Lazy(keras.optimizers.SGD):  # type: ignore[misc]
+        def update_step(self, gradient: Any, variable: Any, learning_rate: Any) -> None:
+            assert isinstance(gradient, tf.IndexedSlices)
+            super().update_step(gradient, variable, learning_rate)
+
+    assert_same_gradients(stack((3,), layers.Embedding(5, 2), optimizer=Lazy()), (integers(4, 3), floats(3, 2), None))
+
+
+def test_a_cross_entropy_has_its_true_gradient_for_labels_of_any_sum() -> None:
+    x, y = floats(3), integers(2, 4).astype("float32")
+    optimizer = keras.optimizers.SGD(1.0)
+    model = stack((3,), layers.Dense(4, "softmax"), optimizer=optimizer, loss="categorical_crossentropy")
+    p, kernel = model(x).numpy(), model.get_weights()[0]
+    for follows_kernels, gradient in (True, p * y.sum(1, keepdims=True) - y), (False, p - y):
+        got = trained(model, (x, y, None), follows_kernels=follows_kernels)
+        np.testing.assert_allclose(got, kernel - x.T @ gradient / len(x), atol=1e-5)
+    assert_same_gradients(model, (x, y, None))

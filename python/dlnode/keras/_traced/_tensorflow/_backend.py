@@ -17,6 +17,7 @@ from dlnode.keras._traced import _crop, _private
 from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs
 from dlnode.keras._traced._tensorflow import (
     _assertions,
+    _corrections,
     _ctc,
     _edges,
     _kernels,
@@ -190,7 +191,8 @@ def _graph_of(method: Callable[[Any], Any], step: Step, for_xla: bool) -> tuple[
         return [*logs.values(), *more_logs.values()]
 
     function = tf.function(call, jit_compile=for_xla, autograph=False)
-    return function.get_concrete_function(*_specs(step.tensors)), names
+    with _corrections.installed() if step.follows_kernels else contextlib.nullcontext():
+        return function.get_concrete_function(*_specs(step.tensors)), names
 
 
 def _create_eagerly(create_in_graph: Callable[..., Any], **arguments: Any) -> Any:
