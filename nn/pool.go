@@ -95,7 +95,9 @@ func (b *builder) globalMax(axes int) error {
 		return err
 	}
 	if b.backend != "" {
-		return b.push(b.pooling(g, sharedMax{shape: g}, g.C))
+		o := b.pooling(g, sharedMax{shape: g}, g.C)
+		o.reusable = false
+		return b.push(o)
 	}
 	return b.maxPool(g, g.C)
 }
