@@ -10,8 +10,8 @@ from typing import Any
 import keras
 import numpy as np
 import pytest
-from captured import around, assert_same_gradients, capture, floats, integers, run
-from common import fit, stack
+from captured import Apply, around, assert_same_gradients, capture, floats, integers, refusal, run
+from common import assert_same_training, fit, stack
 from dlnode._run._probe import plan_step
 from dlnode.keras import ProgramError, TranslationError
 from dlnode.keras._traced._stored import initial_arrays
@@ -33,6 +33,10 @@ def asserted(i: Any) -> Any:
     return i
 
 
+def matrix(i: Any) -> Any:
+    return tf.cast([[1, 2], [2, i[-1]]], "float32")
+
+
 def of_labels(i: Any) -> Any:
     return tf.nn.sparse_softmax_cross_entropy_with_logits(i, tf.zeros((len(i), 4)))
 
@@ -49,7 +53,11 @@ def of_labels(i: Any) -> Any:
         (lambda i: tf.math.unsorted_segment_sum(i, i - 1, 3), "out of range"),
         (lambda i: tf.constant(TABLE)[i[-1]], "an index of a subscript is out of range"),
         (of_labels, "a label is outside"),
+        (lambda i: tf.linalg.inv(matrix(i)) ** 2, "a matrix is not invertible"),
+        (lambda i: tf.linalg.solve(tf.stack([tf.eye(2), matrix(i)]), tf.ones((2, 2, 1))), "not invertible"),
         (lambda i: tf.map_fn(asserted, i), "too large"),
+        (lambda i: tf.while_loop(lambda n: asserted(i[n]) + n < 6, lambda n: (n + 1,), (5,)), "too large"),
+        (lambda i: tf.while_loop(lambda n: asserted(i[n]) + n < 6, lambda n: (n + 1,), (4,)), "too large"),
         (lambda i: tf.cond(i[0] > 0, lambda: tf.gather(i, i + 9), lambda: tf.gather(i[:4], i)), "one below 4"),
     ],
 )
@@ -70,6 +78,12 @@ def test_an_index_beyond_an_embedding_ends_the_fit_with_its_layer() -> None:
         fit(model, x, x, batch_size=8, microbatch=2, shuffle=False)
 
 
+def test_an_index_beyond_an_embedding_in_the_checked_samples_raises_the_error_of_tensorflow() -> None:
+    model = stack((1,), layers.Embedding(5, 2), layers.Flatten(), layers.Dense(1), optimizer=keras.optimizers.Nadam())
+    with pytest.raises(tf.errors.InvalidArgumentError, match=r"\[0, 5\)"):
+        fit(model, np.arange(8)[:, None], np.arange(8)[:, None])
+
+
 def test_a_loop_with_checked_indices_is_still_divided(tmp_path: Path) -> None:
     def decoded(ids: Any) -> Any:
         def advance(i: Any, total: Any) -> Any:
@@ -78,7 +92,9 @@ def test_a_loop_with_checked_indices_is_still_divided(tmp_path: Path) -> None:
 
         return {"sum": tf.reduce_sum(tf.while_loop(lambda i, _: i < 9, advance, (0, tf.zeros(len(ids))))[1])}
 
-    file = capture(Logger(decoded), (integers(4, 9), None, None)).file
+    model = Logger(decoded)
+    model.add_weight(())  # a program needs one
+    file = capture(model, (integers(4, 9), None, None)).file
     assert len(json.loads(file)["steps"][0]["assertions"]) == 3
     assert plan_step(tmp_path, file, 1)["notes"] == []
 
@@ -93,6 +109,67 @@ def test_operations_with_equal_seeds_draw_equal_numbers_in_each_step() -> None:
     _, second = run(captured.file, state, [floats()])
     assert np.array_equal(first["image"], first["mask"]) and np.array_equal(second["image"], second["mask"])
     assert len({logs[name][0] for logs in (first, second) for name in logs}) == 6
+
+
+def in_a_loop(seed: int | None) -> Any:
+    return tf.map_fn(lambda _: tf.random.normal([4], seed=seed), tf.zeros(3))
+
+
+def in_an_unrolled_loop(seed: int | None) -> Any:
+    def append(i: Any, array: Any) -> Any:
+        return i + 1, array.write(i, tf.random.normal([4], seed=seed))
+
+    return tf.while_loop(lambda i, _: i < 3, append, (0, tf.TensorArray("float32", 0, dynamic_size=True)))[1].stack()
+
+
+def in_a_branch(seed: int | None) -> Any:
+    return tf.cond(tf.random.uniform([]) < 2, lambda: in_a_loop(seed), lambda: tf.zeros((3, 4)))
+
+
+@pytest.mark.parametrize("draw", [in_a_loop, in_an_unrolled_loop, in_a_branch])
+def test_equal_seeds_draw_equal_numbers_in_separate_loops_and_branches(draw: Callable[[int | None], Any]) -> None:
+    def draws(_: Any) -> dict[str, Any]:
+        seeds = {"image": 7, "other": 8, "none": None, "none again": None, "mask": 7}
+        return {name: draw(seed) for name, seed in seeds.items()}
+
+    keras.utils.set_random_seed(1)
+    captured = capture(Logger(draws), (floats(), None, None))
+    state, first = run(captured.file, initial_arrays(captured.state), [floats()])
+    _, second = run(captured.file, state, [floats()])
+    for logs in first, second:
+        assert np.array_equal(logs["image"], logs.pop("mask"))
+    numbers = np.ravel([*first.values(), *second.values()])
+    assert len(set(numbers)) == len(numbers)
+
+
+def test_a_seed_in_the_data_gives_the_numbers_of_the_kernel() -> None:
+    def draws(seeds: Any) -> dict[str, Any]:
+        seed = seeds[0]
+        return {
+            "normal": tf.random.stateless_normal((3, 5), seed),
+            "uniform": tf.random.stateless_uniform((2, 3), tf.cast(seed, "int64")),
+            "integers": tf.random.stateless_uniform([5], seed, -9, 99, "int32"),
+            "long integers": tf.random.stateless_uniform([5], [1, 2], 0, tf.cast(seeds[1, 0], "int64") + 99, "int64"),
+            "split": tf.random.stateless_normal([4], tf.random.split(seed)[1]),
+        }
+
+    assert_same_logs(draws, (integers(9, 2) - 4, None, None), (integers(9, 2) - 9, None, None))
+
+
+def test_other_distributions_need_a_constant_seed_or_a_generator() -> None:
+    seed, generator = tf.Variable([1, 2]), keras.random.SeedGenerator(1)
+    capture(*around(lambda x: x * keras.random.truncated_normal([4], seed=generator)))
+    reason = refusal(*around(lambda x: x * tf.random.stateless_truncated_normal([4], seed), name="culprit"))
+    assert reason.startswith("Apply 'culprit': dlnode cannot repeat the numbers of StatelessTruncatedNormalV2")
+
+
+def test_a_compiled_model_trains_with_the_numbers_that_its_constant_seed_has_in_keras() -> None:
+    def program() -> Any:
+        features = Apply(lambda x: tf.cos(x @ keras.random.normal((3, 4), seed=42)))
+        model = stack((3,), layers.Dense(3), features, layers.Dense(1), jit_compile=True)
+        return model, {"x": floats(3), "y": floats(1)}
+
+    assert_same_training(program)
 
 
 def test_a_constant_seed_gives_the_numbers_of_the_kernel() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import math
 from typing import Any
 
@@ -10,6 +11,7 @@ import numpy as np
 from dlnode._graph._functions import Builder, Value
 
 _WORDS_PER_BLOCK = 4
+_MOST_DRAWS = 2  # that one operation takes from a Generator
 
 
 def seeded_bits(b: Builder, state: Value, like: Value) -> list[Value]:
@@ -36,6 +38,24 @@ def first_key(seed: int) -> Any:
     return np.array([seed % 2**64, 0, 0], "uint64")
 
 
+def inner_place(b: Builder, place: Value, kind: str) -> Value:
+    """Return the place of a branch, or of the first iteration of a loop. See Generator.stream."""
+    return b.apply("add", b.apply("multiply", place, b.constant([_hash(kind) | 1, 1, 1], "uint64")), _offset(b, kind))
+
+
+def next_place(b: Builder, place: Value) -> Value:
+    """Return the place of the next iteration of a loop."""
+    return b.apply("add", place, b.constant([1, 0, 0], "uint64"))
+
+
+def _offset(b: Builder, name: str) -> Value:
+    return b.constant([_hash(name), 0, 0], "uint64")
+
+
+def _hash(name: str) -> int:
+    return int.from_bytes(hashlib.sha256(name.encode()).digest()[:8], "big")
+
+
 class Generator:
     """Draws the numbers of HLO's `rng`, which has no seed.
 
@@ -46,6 +66,15 @@ class Generator:
     def __init__(self, b: Builder, key: Value) -> None:
         self.b = b
         self.key = key  # of the next draw
+
+    def stream(self, place: Value, name: str) -> Generator:
+        """Return a generator for one operation. Its numbers depend only on a place and a name.
+
+        A place is the key with which the step has begun, changed by each enclosing branch and iteration. So two loops
+        have equal places in equal iterations. This generator advances, so that the next step has other places.
+        """
+        self._advance(_MOST_DRAWS)
+        return Generator(self.b, self.b.apply("add", place, _offset(self.b, name)))
 
     def uniform(self, low: Value, high: Value, shape: tuple[int, ...]) -> Value:
         b = self.b
@@ -73,8 +102,11 @@ class Generator:
 
     def _draw(self, dtype: str, shape: tuple[int, ...]) -> Value:
         bits = _bits(self.b, self.key, dtype, shape)
-        self.key = self.b.apply("add", self.key, self.b.constant([0, 0, 1], "uint64"))
+        self._advance(1)
         return bits
+
+    def _advance(self, draws: int) -> None:
+        self.key = self.b.apply("add", self.key, self.b.constant([0, 0, draws], "uint64"))
 
 
 def _bits(b: Builder, key: Value, dtype: str, shape: tuple[int, ...]) -> Value:

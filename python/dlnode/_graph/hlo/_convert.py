@@ -8,7 +8,7 @@ from typing import Any
 
 from dlnode._graph._functions import TYPES, UNSUPPORTED, Builder, Function, Op, Unsupported, Value
 from dlnode._graph._prune import pruned
-from dlnode._graph._random import Generator
+from dlnode._graph._random import Generator, inner_place, next_place
 from dlnode._graph.hlo import _complex, _dynamic, _rules, _special
 from dlnode._graph.hlo._dialect import Dialect, stream_of
 from dlnode._graph.hlo._module import Array, Instruction, Module
@@ -37,7 +37,7 @@ class Converter:
         """Return a computation as a function whose last input and output is the key, and its assertions."""
         parameters = _map(_new_value, self.module.computations[computation].parameters())
         key = Value("uint64", (3,))
-        scope = _Scope(self, origin, key)
+        scope = _Scope(self, origin, key, place=key)
         outputs = _leaves(scope.inline(computation, parameters))
         return Function([*_leaves(parameters), key], scope.b.ops, [*outputs, scope.generator.key]), scope.violations
 
@@ -48,16 +48,16 @@ class Converter:
 
 
 class _Scope:
-    """Builds one function. Pruning later removes the key from the loops and conditionals that draw nothing."""
+    """Builds one function. Pruning later removes the key and the place from the functions that draw nothing."""
 
-    def __init__(self, converter: Converter, origin: str, key: Value) -> None:
+    def __init__(self, converter: Converter, origin: str, key: Value, place: Value) -> None:
         self.converter = converter
         self.b = Builder(origin)
         self.generator = Generator(self.b, key)
+        self.place = place  # as in Generator.stream
         self.expansions: set[Op] = set()  # the operations that may be parts of special functions
         self.violations: Violations = {}
         self.draws: collections.Counter[str] = collections.Counter()  # by the name of a seeded random operation
-        self.drawn: dict[tuple[int, int, int], Value] = {}  # the keys, by stream, number of the draw, and size
 
     def inline(self, number: int, parameters: list[Tree]) -> Tree:
         """Append the operations of a computation, and return its result."""
@@ -103,7 +103,7 @@ class _Scope:
     def _operation(self, hlo: Instruction, operands: list[Tree]) -> list[Value]:
         """Return the flat results of an instruction. Raises Unsupported."""
         if hlo.opcode == "while":
-            return self._while(hlo, _leaves(operands))
+            return self._while(hlo, operands)
         if hlo.opcode == "conditional":
             return self._conditional(hlo, operands[0], [_leaves(operand) for operand in operands[1:]])
         args = _leaves(operands)
@@ -127,13 +127,11 @@ class _Scope:
         return [dialect.result(self.b, call, result) for result in results]
 
     def _draw(self, hlo: Instruction, limits: list[Value], like: Value) -> Value:
-        """Draw for `rng`. An operation repeats the key of an earlier one with the same stream and size."""
+        """Draw for `rng`. Operations with the same stream and size draw the same numbers at the same place."""
         generator = self.generator
         if (stream := stream_of(hlo)) is not None:
             self.draws[hlo.scope] += 1
-            key = self.drawn.setdefault((stream, self.draws[hlo.scope], like.size), generator.key)
-            if key is not generator.key:
-                generator = Generator(self.b, key)
+            generator = generator.stream(self.place, f"{stream} {self.draws[hlo.scope]} {like.size}")
         draw = generator.normal if hlo.is_normal() else generator.uniform
         return draw(limits[0], limits[1], like.shape)
 
@@ -151,23 +149,38 @@ class _Scope:
         if hlo.opcode == "bitcast-convert" and TYPES[dtypes[0]] != dtypes[0]:
             raise Unsupported(f"a bitcast to {dtypes[0]}")
 
-    def _while(self, hlo: Instruction, state: list[Value]) -> list[Value]:
-        (body, violations), (condition, _) = (self.converter.function(called, self.b.origin) for called in hlo.called)
+    def _while(self, hlo: Instruction, operands: list[Tree]) -> list[Value]:
+        b, state = self.b, _leaves(operands)
+        origin, (body_number, condition_number) = b.origin, hlo.called
+        condition, asserted = self.converter.function(condition_number, origin)
         if condition.outputs.pop() is not condition.inputs[-1]:
             raise Unsupported("tf.random in the condition of a loop")
-        if any(value.lengths for value in [*state, *body.outputs]):
+
+        key, place = self.generator.key.like(), self.place.like()
+        scope = _Scope(self.converter, origin, key, place)
+        parameters = _map(_new_value, self.converter.module.computations[body_number].parameters())
+        result = scope.inline(body_number, parameters)
+        if any(value.lengths for value in [*state, *_leaves(result)]):
             raise _dynamic.unsupported("a loop over")
-        in_body = Builder(self.b.origin)
-        for count in violations.values():  # each is summed in a further element of the state
-            body.inputs.insert(-1, total := count.like())
-            body.outputs.insert(-1, in_body.apply("add", total, count))
-            condition.inputs.insert(-1, count.like())
-        body.ops += in_body.ops
-        args = [*state, *(self.b.constant(0, "float32") for _ in violations), self.generator.key]
-        results = self.b.emit("while", args, [arg.like() for arg in args], [condition, body])
+        if asserted:  # a condition cannot return its violations, so they are counted wherever its operand is computed
+            self.inline(condition_number, operands)
+            scope.inline(condition_number, [result])
+        b.origin = scope.b.origin = origin
+
+        # The state also has the sum of each assertion's violations, the place and the key.
+        counts = list(scope.violations.values())
+        totals = [count.like() for count in counts]
+        sums = [scope.b.apply("add", total, count) for total, count in zip(totals, counts)]
+        outputs = [*_leaves(result), *sums, next_place(scope.b, place), scope.generator.key]
+        body = Function([*_leaves(parameters), *totals, place, key], scope.b.ops, outputs)
+        condition.inputs[-1:-1] = [value.like() for value in [*totals, place]]
+        zeros = [b.constant(0, "float32") for _ in totals]
+        args = [*state, *zeros, inner_place(b, self.place, "loop"), self.generator.key]
+
+        results = b.emit("while", args, [arg.like() for arg in args], [condition, body])
         is_invariant = [output is given for given, output in zip(body.inputs, body.outputs)]
-        *after, self.generator.key = (arg if same else new for arg, new, same in zip(args, results, is_invariant))
-        self._add_violations(dict(zip(violations, after[len(state) :])))
+        *after, _, self.generator.key = (arg if same else new for arg, new, same in zip(args, results, is_invariant))
+        self._add_violations(dict(zip(scope.violations, after[len(state) :])))
         return after[: len(state)]
 
     def _conditional(self, hlo: Instruction, index: Value, operands: list[list[Value]]) -> list[Value]:
@@ -175,7 +188,8 @@ class _Scope:
         if index.dtype == "bool":
             index = self.b.convert(self.b.apply("not", index), "int32")
         lengths = [length for operand in _leaves(operands) for length in operand.lengths.values()]
-        args = [*dict.fromkeys([*_leaves(operands), *lengths]), self.generator.key]
+        place = inner_place(self.b, self.place, "branch")
+        args = [*dict.fromkeys([*_leaves(operands), *lengths]), place, self.generator.key]
         branches = [self._branch(called, args, own) for called, own in zip(hlo.called, operands)]
         messages = list(dict.fromkeys(message for _, violations in branches for message in violations))
         for branch, violations in branches:
@@ -204,13 +218,13 @@ class _Scope:
         return results[: count - 1]
 
     def _branch(self, computation: int, args: list[Value], own: list[Value]) -> tuple[Function, Violations]:
-        """Return a function of the operands of all branches, and of the key, which is the last of `args`."""
+        """Return a function of the operands of all branches, and of the place and the key, with which `args` ends."""
         inputs = {arg: arg.like() for arg in args}
         for arg in own:
             inputs[arg].lengths = {axis: inputs[length] for axis, length in arg.lengths.items()}
         remaining = iter(own)
         shapes = self.converter.module.computations[computation].parameters()
-        scope = _Scope(self.converter, self.b.origin, inputs[args[-1]])
+        scope = _Scope(self.converter, self.b.origin, inputs[args[-1]], inputs[args[-2]])
         outputs = _leaves(scope.inline(computation, _map(lambda _: inputs[next(remaining)], shapes)))
         return Function(list(inputs.values()), scope.b.ops, [*outputs, scope.generator.key]), scope.violations
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
+from dlnode._graph import _matrices
 from dlnode._graph._functions import Builder, Value
 from dlnode._graph.hlo import _dynamic
 from dlnode._graph.hlo._module import Array, Instruction
@@ -15,9 +16,11 @@ from dlnode._graph.hlo._rules import Call
 
 # HLO has neither assertions nor seeds, so a front end marks them with name scopes.
 ASSERTION_SCOPE = "dlnode_assertion_{}_"  # of a conversion to float32, which gives 1 where that assertion fails
+INVERTIBLE_SCOPE = "dlnode_invertible_{}_"  # of a negation of matrices, which that assertion wants to be invertible
 STREAM_SCOPE = "dlnode_stream_{}_"  # of a random operation; those with the same number draw the same values
 
 _ASSERTION = re.compile(ASSERTION_SCOPE.format(r"(\d+)"))
+_INVERTIBLE = re.compile(INVERTIBLE_SCOPE.format(r"(\d+)"))
 _STREAM = re.compile(STREAM_SCOPE.format(r"(\d+)"))
 
 # The operations of TensorFlow whose kernels reject an index that is out of range.
@@ -36,7 +39,7 @@ class Dialect:
         selects_by_masks: Whether a product with a converted boolean is a selection, as after XLA's optimizations.
         checks_indices: Whether the gathers and scatters of TensorFlow fail for an index that is out of range.
         invalid_integers: By type, the result of TensorFlow's Cast for NaN and for numbers that are too large.
-        assertions: The messages, by the number in ASSERTION_SCOPE.
+        assertions: The messages, by the number in ASSERTION_SCOPE or INVERTIBLE_SCOPE.
     """
 
     narrows: bool = False
@@ -72,6 +75,8 @@ class Dialect:
         hlo = call.hlo
         if hlo.opcode == "convert" and (number := _ASSERTION.search(hlo.scope)):
             return {self.assertions[int(number[1])]: _count(b, result, result.lengths)}
+        if hlo.opcode == "negate" and result.size and (number := _INVERTIBLE.search(hlo.scope)):
+            return {self.assertions[int(number[1])]: _count(b, _zero_pivots(b, result), result.lengths)}
         if self.checks_indices and hlo.opcode in ("gather", "scatter"):
             if _CHECKED.fullmatch(hlo.source_type()) or hlo.source_type().startswith(_SEGMENTS):
                 return _indices_out_of_range(b, call)
@@ -125,6 +130,13 @@ def _indices_out_of_range(b: Builder, call: Call) -> dict[str, Value]:
     sizes = [x.shape[axis] for axis in indexing["indexed"]]
     limit = "the length of its axis" if x.lengths or len(sizes) > 1 else sizes[0]
     return {_OUT_OF_RANGE.format(limit): _count(b, b.convert(is_invalid, "float32"), used)}
+
+
+def _zero_pivots(b: Builder, matrices: Value) -> Value:
+    """Return 1 for each pivot of the LU decomposition that is 0. That is how TensorFlow finds a singular matrix."""
+    factors, _ = _matrices.lu(b, matrices)
+    rows, columns = (b.iota("int32", matrices.shape, matrices.rank + axis) for axis in (-2, -1))
+    return b.convert(b.apply("and", b.apply("equal", rows, columns), b.apply("equal", factors, 0)), "float32")
 
 
 def _count(b: Builder, ones: Value, lengths: _dynamic.Lengths) -> Value:

@@ -14,7 +14,7 @@ import numpy as np
 
 from dlnode._graph._functions import Op
 from dlnode._graph._prune import all_ops
-from dlnode._refusals import TranslationError, require
+from dlnode._refusals import TranslationError
 from dlnode.keras import _attributes
 from dlnode.keras._private import wrapped
 from dlnode.keras._traced._lower import Lowered

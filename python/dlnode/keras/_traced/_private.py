@@ -193,6 +193,11 @@ def intercepted_operations(replacement: Callable[..., Any]) -> contextlib.Abstra
     return intercepted(library, "_apply_op_helper", replacement)
 
 
+def intercepted_operation_seeds(replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
+    """Intercept the function that derives the two seeds of a stateful random operation from its own, or from None."""
+    return intercepted(importlib.import_module("tensorflow.python.framework.random_seed"), "get_seed", replacement)
+
+
 def intercepted_sparse_ctc(replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
     """Intercept the function through which each version of tf.nn.ctc_loss computes the loss of sparse labels."""
     return intercepted(importlib.import_module("tensorflow.python.ops.ctc_ops"), "_ctc_loss_impl", replacement)

@@ -8,7 +8,7 @@ from typing import Any
 
 import tensorflow as tf
 
-from dlnode._graph.hlo._dialect import ASSERTION_SCOPE
+from dlnode._graph.hlo._dialect import ASSERTION_SCOPE, INVERTIBLE_SCOPE
 from dlnode.keras._traced import _private
 from dlnode.keras._traced._tensorflow import _slices
 
@@ -24,12 +24,21 @@ def marking(messages: list[str]) -> Iterator[None]:
         messages.append(message)
         return tf.reduce_all(tf.equal(violations, 0))
 
+    def mark_invertible(original: Callable[..., Any], matrices: Any) -> None:
+        """XLA has no LU decomposition, so the converter computes the condition. The Assert only keeps the mark."""
+        with tf.name_scope(INVERTIBLE_SCOPE.format(len(messages))):
+            negated = tf.negative(matrices)
+        messages.append("a matrix is not invertible")
+        original("Assert", condition=True, data=[negated], summarize=0)
+
     def create(original: Callable[..., Any], kind: str, name: str | None = None, **given: Any) -> Any:
         if kind == "Assert":
             given["condition"] = marked(given["condition"], _message(given["data"]))
         created = original(kind, name, **given)
         for condition, message in _CONDITIONS[kind](created[2]) if kind in _CONDITIONS else ():
-            original("Assert", condition=marked(condition, message), data=[message])
+            original("Assert", condition=marked(condition, message), data=[message], summarize=0)
+        if kind in ("MatrixInverse", "MatrixSolve"):
+            mark_invertible(original, created[2].inputs[0])
         return created
 
     with _private.intercepted_operations(create):

@@ -139,8 +139,9 @@ def _compiled(step: Step, function: Any, logs: list[str], dialect: Dialect) -> T
         hlo = compiled.experimental_get_compiler_ir(*specs)("hlo_serialized")
     except (ValueError, tf.errors.OpError) as error:
         raise TranslationError(*_compiler_obstacles(step, str(error))) from error
-    unrepeatable = (step.origins.of(op.name) for op in _operations(function.graph) if _noise.is_unrepeatable(op))
-    return Trace(hlo, variables, logs, dialect, next(unrepeatable, None))
+    is_compiled = _is_compiled(step)
+    unrepeatable = (op for op in _operations(function.graph) if _noise.is_unrepeatable(op, is_compiled))
+    return Trace(hlo, variables, logs, dialect, next((step.origins.of(op.name) for op in unrepeatable), None))
 
 
 def runnable(step: Step, trace: Trace) -> Runnable:

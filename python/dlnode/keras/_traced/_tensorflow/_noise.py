@@ -33,9 +33,19 @@ def draws(kind: str) -> bool:
     return kind != _RAW_BITS and bool(_RANDOM.search(kind))
 
 
-def is_unrepeatable(op: Any) -> bool:
-    """Report whether a graph uses numbers of an operation that XLA may not repeat."""
-    return draws(op.type) and any(result.consumers() for result in op.outputs)
+def is_unrepeatable(op: Any, is_compiled: bool) -> bool:
+    """Report whether a graph uses numbers of an operation for which `model.fit` may have other ones than XLA."""
+    is_repeated = is_compiled and op.type.startswith("Stateless")  # XLA computes both
+    return draws(op.type) and not is_repeated and any(result.consumers() for result in op.outputs)
+
+
+def raw_bits(shape: Any, key: Any, counter: Any, dtype: str) -> Any:
+    return getattr(tf.raw_ops, _RAW_BITS)(shape=shape, key=key, counter=counter, alg=_PHILOX, dtype=dtype)
+
+
+def fractions(bits: Any, digits: int) -> Any:
+    """Return numbers in [0, 1), given random integers and the number of their lowest bits that count."""
+    return tf.cast(tf.bitwise.bitwise_and(bits, 2**digits - 1), "float32") * 2.0**-digits
 
 
 @contextlib.contextmanager
@@ -47,8 +57,7 @@ def fixed() -> Iterator[None]:
         nonlocal count
         key, counter = tf.constant([count], "uint64"), tf.zeros([2], "uint64")
         count += 1
-        bits = getattr(tf.raw_ops, _RAW_BITS)(shape=shape, key=key, counter=counter, alg=_PHILOX, dtype="int32")
-        return tf.cast(tf.bitwise.bitwise_and(bits, 2**_FRACTION_BITS - 1), "float32") * 2.0**-_FRACTION_BITS
+        return fractions(raw_bits(shape, key, counter, "int32"), _FRACTION_BITS)
 
     def loop(original: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Give each iteration the numbers of the first, whether the body is traced once or unrolled."""
@@ -81,7 +90,7 @@ def _call(substitute: Callable[[Draw, Arguments], Any], draw: Draw, original: An
     arguments.apply_defaults()
     tensors = [value for value in arguments.arguments.values() if tf.is_tensor(value)]
     if original.__name__.startswith("stateless") and all(map(_private.is_constant, tensors)):
-        return original(*args, **kwargs)  # both sides have the numbers of TensorFlow's kernel
+        return original(*args, **kwargs)  # both sides have the numbers of `model.fit`
     return substitute(draw, arguments.arguments)
 
 

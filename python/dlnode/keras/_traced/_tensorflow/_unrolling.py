@@ -19,7 +19,7 @@ from dlnode.keras._traced import _private
 MOST_ITERATIONS = 256  # of one loop
 MOST_NESTED_ITERATIONS = 4096  # of all loops together
 
-ITERATION_SCOPE = "dlnode_iteration_{}_"  # the name scope of an iteration, with its number among those of all loops
+ITERATION_SCOPE = "dlnode_iteration_{}_"  # the name scope of an iteration, with its number within its loop
 
 _GROWING = f"a TensorArray may grow only in a loop of at most {MOST_ITERATIONS} fixed iterations. Give it its size"
 
@@ -66,7 +66,7 @@ class _Unroller:
             if not is_continuing:
                 return state[0] if len(state) == 1 and not call.arguments.get("return_same_structure") else state
             self.iterations += 1
-            with tf.name_scope(ITERATION_SCOPE.format(self.iterations)):
+            with tf.name_scope(ITERATION_SCOPE.format(count)):
                 state = _like(given, body(*state))
         require(not self._has_growing_array(state), _GROWING)
         call.arguments.update(loop_vars=state, maximum_iterations=None if limit is None else limit - count)
