@@ -194,6 +194,21 @@ def test_a_counter_or_a_coin_of_an_eager_step_is_refused(make: Callable[[], Any]
         fit(model, samples(3), samples(1))
 
 
+def test_eager_code_without_effects_is_translated(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Residual(keras.Model):  # type: ignore[misc]
+        def __init__(self) -> None:
+            super().__init__()
+            self.block = keras.Sequential([layers.Dense(3), layers.Dropout(0.1), layers.Lambda(lambda x: x + x)])
+
+        def call(self, x: Any) -> Any:
+            return x + self.block(x)
+
+    monkeypatch.setattr("dlnode.keras._choice.can_trace", lambda: False)
+    model = Residual()
+    model.compile("sgd", "mse", run_eagerly=True)
+    fit(model, samples(3), samples(3))
+
+
 def test_an_eager_step_is_not_refused_for_the_draws_of_another_thread() -> None:
     def beside_a_worker(x: Any) -> Any:
         with ThreadPoolExecutor() as pool:
@@ -212,7 +227,7 @@ def test_an_eager_model_is_translated_while_the_run_of_an_earlier_release_is_unf
 ) -> None:
     def train(on_epoch_end: Callable[..., Any]) -> None:
         keras.utils.set_random_seed(1)
-        model = stack((3,), layers.Dense(1), layers.Lambda(lambda x: x + x), run_eagerly=True)
+        model = stack((3,), layers.Dense(1), layers.Lambda(rarely), run_eagerly=True)
         hook = callbacks.LambdaCallback(on_epoch_end=on_epoch_end)
         fit(model, floats(8, 3), floats(8, 1), epochs=3, callbacks=[hook], dir=tmp_path)
 

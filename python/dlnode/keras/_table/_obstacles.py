@@ -10,10 +10,12 @@ import keras
 from dlnode._refusals import Refusals, require
 from dlnode.keras import _private
 from dlnode.keras._arguments import Request, refuse_steps
-from dlnode.keras._data._calls import Trace, is_custom, require_stateless
+from dlnode.keras._data._batches import in_float32, without_bools
+from dlnode.keras._data._calls import Trace, is_custom, require_stateless, trace
 from dlnode.keras._objects import describe, own_methods, replaced_methods, runs_eagerly
 from dlnode.keras._table import _augment, _inputs, _layers, _optimizers
 from dlnode.keras._table._network import Network
+from dlnode.keras._traced import _effects
 
 
 def refuse_settings(request: Request, refusals: Refusals) -> None:
@@ -64,14 +66,17 @@ def _refuse_layer(layer: Any, is_trained: bool, refusals: Refusals) -> None:
 
 
 def refuse_eager_code(request: Request, traced: Trace, refusals: Refusals) -> None:
-    """Refuse custom code that Keras would run in each step. Only a traced step is searched for counters and coins."""
+    """Refuse a counter or a coin in custom code that Keras would run in each step. Equal traces do not rule it out."""
+    model, source = request.model, request.training.source
     may_resume_older = request.training.reading.is_inexact  # earlier releases have translated such code
-    if may_resume_older or keras.backend.backend() == "torch" or not runs_eagerly(request.model):
+    if not source or may_resume_older or keras.backend.backend() == "torch" or not runs_eagerly(model):
         return
     in_keras = {id(part) for layer in traced.opaque for part in _private.all_layers(layer)}
-    for layer in _private.all_layers(request.model):
-        with refusals.about(describe(layer)):
-            require(not is_custom(layer) or id(layer) in in_keras, "Keras would run its code eagerly in each step")
+    if any(is_custom(layer) and id(layer) not in in_keras for layer in _private.all_layers(model)):
+        with refusals.about(describe(model)):
+            with _effects.changes(model) as changed:
+                trace(model, without_bools(in_float32(source.first)).x, Refusals())
+            require(not changed, f"its code changes {' and '.join(changed)} in each step")
 
 
 def refuse_untraced(layer: Any, refusals: Refusals, is_first: bool = True) -> None:

@@ -41,17 +41,23 @@ def require_constant(first: Lowered, trace_again: Callable[[], Lowered]) -> None
 
     Two equal traces do not prove that it has none: a counter or a coin may decide only every tenth step.
     """
-    model = first.step.model
-    drawn: list[str] = []
-    before = _attributes.snapshot(model)
-    with _watching(random, random.getstate, drawn), _watching(np.random, _numpy_state, drawn):
+    with changes(first.step.model) as changed:
         second = trace_again()
-    after = _attributes.snapshot(model)
     _require_same(first, second)
-    changed = [name for name in before if after.get(name, before[name]) != before[name]] + drawn
     if changed:
         reason = f"it changes {changed[0]} in each step, but the nodes do not run its Python code. {_REMEDY}"
         raise TranslationError(f"{first.step.method}: {reason}")
+
+
+@contextlib.contextmanager
+def changes(model: Any) -> Iterator[list[str]]:
+    """Yield a list that afterwards describes the attributes and the global generators that the block has changed."""
+    changed: list[str] = []
+    before = _attributes.snapshot(model)
+    with _watching(random, random.getstate, changed), _watching(np.random, _numpy_state, changed):
+        yield changed
+    after = _attributes.snapshot(model)
+    changed += [name for name in before if after.get(name, before[name]) != before[name]]
 
 
 @contextlib.contextmanager
