@@ -23,6 +23,9 @@ func AppendPrograms(block []byte, names ...Hash) []byte {
 	return binary.LittleEndian.AppendUint32(block, uint32(len(names)))
 }
 
+// ErrInvalidList reports a block whose end is corrupt.
+var ErrInvalidList = errors.New("it is truncated, or its list of programs is invalid")
+
 // ListedPrograms returns the names at the end of a block of some size, and the offset at which its batches end.
 func (h Header) ListedPrograms(block io.ReaderAt, size int64) (names []Hash, end int64, err error) {
 	if !h.HasTensors {
@@ -34,7 +37,7 @@ func (h Header) ListedPrograms(block io.ReaderAt, size int64) (names []Hash, end
 	}
 	n := int64(binary.LittleEndian.Uint32(count[:]))
 	if end = size - int64(len(count)) - n*sha256.Size; end < int64(HeaderBytes) {
-		return nil, 0, errors.New("it is truncated, or its list of programs is invalid")
+		return nil, 0, ErrInvalidList
 	}
 	names = make([]Hash, n)
 	return names, end, binary.Read(io.NewSectionReader(block, end, n*sha256.Size), binary.LittleEndian, names)

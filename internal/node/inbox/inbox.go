@@ -114,7 +114,8 @@ func (in *Inbox) accept(number uint64, block *batches.Block, err error) bool {
 	switch {
 	case err != nil && number == wanted:
 		in.failure = fmt.Errorf("batch %d of the feed: %w", number, err)
-		// The node's next process copies it again. The writer's block must stay, or that process would wait for it forever.
+		// The node's next process copies it again.
+		// The writer's block must stay, or that process would wait for it forever.
 		if corrupt, ok := errors.AsType[*corruptError](err); ok && in.store.hasCopies() {
 			in.failure = errors.Join(in.failure, files.IgnoreMissing(files.Remove(corrupt.path)))
 		}

@@ -119,7 +119,8 @@ func TestACorruptBlockIsAnErrorOnceItIsNeededAndOnlyACopyIsDeleted(t *testing.T)
 	for _, s := range []*Store{writer, m.Store} {
 		in := open(t, s)
 		mustGet(t, in, 0, 1)
-		if _, err := in.Batch(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "batch 3: it does not match") {
+		_, err := in.Batch(t.Context(), 2)
+		if err == nil || !strings.Contains(err.Error(), "batch 3: it does not match") {
 			t.Errorf("got the error %v", err)
 		}
 	}

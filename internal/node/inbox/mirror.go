@@ -57,6 +57,10 @@ func (s *Store) Answer(ctx context.Context, name string, offset int64, length in
 	default:
 		err = fmt.Errorf("invalid request for %q of the feed", name)
 	}
+	if corrupt, ok := errors.AsType[*corruptError](err); ok && corrupt.path == s.path(number) {
+		// Nobody knows where a block with a corrupt header ends. It is copied as an empty file, which is corrupt too.
+		found, err = entry{Header: batches.Header{First: number, End: number + 1}}, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +84,9 @@ func (s *Store) AnswerDurably(ctx context.Context, name string, offset int64, le
 }
 
 // A Mirror copies blocks into a store. It is not safe for concurrent use.
+//
+// It also copies a block that is corrupt, or whose programs are. The node that needs the block then fails with the
+// cause, as on the writer's machine. If the copy failed instead, that node would wait forever.
 type Mirror struct {
 	Store *Store
 

@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// A store has the programs of a block before it has the block, and keeps them for later blocks.
+// A store gets the programs of a block before it gets the block, and keeps them for later blocks.
 
 // The requests for a program. Each name is followed by its hash.
 const (
@@ -52,10 +52,11 @@ func (s *Store) answerProgram(ask, digits string, offset int64, length int) ([]b
 	return strconv.AppendInt(nil, info.Size(), 10), nil
 }
 
-// copyPrograms copies the programs of a downloaded block, unless the store has them intact.
+// copyPrograms copies the programs of a downloaded block, unless the store has them intact. It verifies nothing,
+// and omits what the source lacks.
 func (m *Mirror) copyPrograms(ctx context.Context, from Source, block *os.File, e entry) error {
 	names, _, err := e.ListedPrograms(block, e.Bytes)
-	if err != nil {
+	if err != nil && !errors.Is(err, batches.ErrInvalidList) {
 		return fmt.Errorf("the block of batch %d: %w", e.First, err)
 	}
 	for _, name := range names {
@@ -63,10 +64,10 @@ func (m *Mirror) copyPrograms(ctx context.Context, from Source, block *os.File, 
 			continue
 		}
 		text, err := downloadProgram(ctx, from, name)
-		if err != nil {
-			return err
+		if err == nil {
+			err = files.Replace(m.Store.programPath(name), text)
 		}
-		if err := files.Replace(m.Store.programPath(name), text); err != nil {
+		if files.IgnoreMissing(err) != nil {
 			return err
 		}
 	}
@@ -79,18 +80,16 @@ func downloadProgram(ctx context.Context, from Source, name batches.Hash) (text 
 		return nil, err
 	}
 	size, err := strconv.Atoi(string(answer))
-	if err != nil || size > program.MaxFileBytes {
+	if err != nil {
 		return nil, fmt.Errorf("the length of the program %x is invalid", name)
 	}
+	size = min(size, program.MaxFileBytes) // a longer file is corrupt, and so is its beginning
 	for offset := 0; offset < size; offset += partBytes {
 		part, err := from(ctx, fmt.Sprintf("%s%x", askProgram, name), int64(offset), min(partBytes, size-offset))
 		if err != nil {
 			return nil, err
 		}
 		text = append(text, part...)
-	}
-	if batches.HashOfProgram(string(text)) != name {
-		return nil, fmt.Errorf("the program %x does not match its hash", name)
 	}
 	return text, nil
 }
