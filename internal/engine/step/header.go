@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/engine/traced"
 )
 
 // header is what each rank sends to all others with every all-reduce. They need it to validate the total before applying it.
@@ -207,6 +208,10 @@ func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 	if t.mayExchange() {
 		message, vector := t.exchangeSizes()
 		c.MaxElements, c.MaxHeader, c.SplitHeaders = max(c.MaxElements, vector), max(c.MaxHeader, message), true
+	}
+	if t.messages.hasFurtherSteps { // these bounds allocate nothing
+		const mostValues = traced.MaxMessageBytes / 4
+		c.MaxElements, c.MaxHeader = max(c.MaxElements, 2*mostValues), math.MaxInt32
 	}
 	return c
 }

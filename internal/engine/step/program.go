@@ -43,6 +43,7 @@ func (t *Task) useProgram(compiled *traced.Program) {
 		exchangedBytes:   needs.Exchanged,
 		resultBytes:      trailersLen(p.mostMicrobatches(t), needs.TrailerBytes),
 		carriedLen:       needs.CarriedLen,
+		hasFurtherSteps:  needs.HasFurtherSteps,
 	}
 	if needs.HasExchanges { // the longest part that is sent as it is may take more bytes than a longer one
 		most := needs.Exchange

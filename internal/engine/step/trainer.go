@@ -2,6 +2,7 @@ package step
 
 import (
 	"context"
+	"math"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
@@ -88,13 +89,21 @@ type messageLimits struct {
 	exchangedBytes   int64          // of the results of all exchanges of an attempt
 	resultBytes      int            // that appendResults adds
 	carriedLen       int
+
+	// hasFurtherSteps says that these are only the expected sizes: see traced.Needs.HasFurtherSteps.
+	hasFurtherSteps bool
 }
 
 // CarriedLen returns the length that Gradient.Carried has in a successful attempt.
 func CarriedLen(t *Task, a *Attempt) int { return t.trainer.carriedLen(a) }
 
 // MaxCarriedLen returns an upper bound of [CarriedLen].
-func MaxCarriedLen(t *Task) int { return t.messages.carriedLen }
+func MaxCarriedLen(t *Task) int {
+	if t.messages.hasFurtherSteps {
+		return math.MaxInt32
+	}
+	return t.messages.carriedLen
+}
 
 // A committer does the trainer's part of [Commit], so it cannot fail.
 type committer interface {

@@ -68,13 +68,6 @@ func takingRows(f *program.Function, states, samples int) *program.Function {
 	return g
 }
 
-// hasEvenBatch reports whether all batch tensors have BatchSize samples on axis 0.
-func (s *Step) hasEvenBatch() bool {
-	return !slices.ContainsFunc(s.Batch, func(shape program.Shape) bool {
-		return !rowsOf(shape, s.BatchSize).Equal(shape)
-	})
-}
-
 // CheckTensors returns an error unless the step takes a batch of some tensors.
 func (s *Step) CheckTensors(batch []program.Tensor) error {
 	if !slices.EqualFunc(batch, s.Batch, func(t program.Tensor, want program.Shape) bool { return t.Equal(want) }) {

@@ -1,7 +1,6 @@
 package traced
 
 import (
-	"container/list"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
 	"github.com/dlnode/dlnode/internal/compute/program/programtest"
+	"github.com/dlnode/dlnode/internal/sys/memlimit"
 )
 
 // The tensors have integers, so that the order of a sum changes no bit.
@@ -65,17 +65,35 @@ func TestAMultipleOfTheBatchSizeIsDivided(t *testing.T) {
 	}
 }
 
-func TestFurtherStepsAreKeptWithinTheirBudget(t *testing.T) {
+func TestFurtherStepsAreKeptWithinTheirShareOfTheMemoryThatIsSpareNow(t *testing.T) {
 	t.Parallel()
-	f := furtherSteps{byText: map[string]*list.Element{}, budget: 1000}
+	var f furtherSteps
+	memory := int64(0) // other work has all of it while the first step is added
+	spareFor := func(int64) int64 { return memory - f.bytes }
 	for i := range 100 {
-		f.add(furtherStep{text: fmt.Sprint(i), bytes: 10})
+		f.add(furtherStep{text: fmt.Sprint(i), bytes: 10}, spareFor)
+		memory = spareShare * 1000
 	}
 	if len(f.byText) != 100 {
 		t.Errorf("%d of 100 small steps are kept", len(f.byText))
 	}
-	f.add(furtherStep{text: "large", bytes: 985})
+	f.add(furtherStep{text: "large", bytes: 735}, spareFor)
 	if got := slices.Sorted(maps.Keys(f.byText)); !slices.Equal(got, []string{"99", "large"}) {
 		t.Errorf("the steps %v are kept", got)
+	}
+}
+
+func TestKeptStepsMakeRoomForANewOne(t *testing.T) {
+	t.Parallel()
+	var f furtherSteps
+	f.add(furtherStep{text: "old", bytes: 10}, func(wanted int64) int64 { return wanted })
+	_, err := f.withRoom(func() (*Step, error) {
+		if f.bytes > 0 {
+			return nil, &memlimit.Error{}
+		}
+		return &Step{}, nil
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }

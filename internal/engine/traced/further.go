@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 
@@ -21,12 +22,14 @@ const keptBytesPerOp = 4 << 10
 // spareShare is the inverse of the share of the spare memory that further steps may take.
 const spareShare = 4
 
+// exchangeCopies is about how often a node holds the bytes of an exchange: in its records, and in messages.
+const exchangeCopies = 6
+
 type furtherSteps struct {
 	mu     sync.Mutex
 	byText map[string]*list.Element
 	recent list.List // of furtherStep; the most recently used is the last
 	bytes  int64     // of these
-	budget int64     // for those bytes
 }
 
 type furtherStep struct {
@@ -40,15 +43,13 @@ func (p *Program) Further(text string, kind program.Kind, batchSize int) (*Step,
 	f := &p.further
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.byText == nil {
-		f.byText, f.budget = map[string]*list.Element{}, memlimit.Spare()/spareShare
-	}
 	if f.byText[text] == nil {
-		s, err := p.compileFurther(text)
+		s, err := f.withRoom(func() (*Step, error) { return p.compileFurther(text) })
 		if err != nil {
 			return nil, fmt.Errorf("its program: %w", err)
 		}
-		f.add(furtherStep{text, s, int64(len(text)) + int64(s.ops)*keptBytesPerOp + s.constantBytes()})
+		bytes := int64(len(text)) + int64(s.ops)*keptBytesPerOp + s.constantBytes()
+		f.add(furtherStep{text, s, bytes}, memlimit.SpareFor)
 	}
 	f.recent.MoveToBack(f.byText[text])
 	s := f.recent.Back().Value.(furtherStep).step
@@ -58,14 +59,39 @@ func (p *Program) Further(text string, kind program.Kind, batchSize int) (*Step,
 	return s, nil
 }
 
-// add keeps a step, and drops as many of the least recently used ones as the budget demands.
-func (f *furtherSteps) add(s furtherStep) {
-	for f.bytes += s.bytes; f.bytes > f.budget && f.recent.Len() > 0; {
+// withRoom compiles a step. If the memory does not suffice, it drops all kept steps and the garbage, and tries again.
+func (f *furtherSteps) withRoom(compile func() (*Step, error)) (*Step, error) {
+	s, err := compile()
+	if _, lacksMemory := errors.AsType[*memlimit.Error](err); !lacksMemory {
+		return s, err
+	}
+	f.shrinkTo(0)
+	debug.FreeOSMemory()
+	return compile()
+}
+
+// add keeps a step. If the kept steps would exceed their share of the memory that is spare now, it first drops some.
+// spareFor is memlimit.SpareFor.
+func (f *furtherSteps) add(s furtherStep, spareFor func(wanted int64) int64) {
+	wanted := spareShare*(f.bytes+s.bytes) - f.bytes
+	if spare := spareFor(wanted); spare < wanted {
+		budget := (spare + f.bytes) / spareShare
+		f.shrinkTo(budget/4*3 - s.bytes) // so that the next steps need no garbage collection
+	}
+	if f.byText == nil {
+		f.byText = map[string]*list.Element{}
+	}
+	f.byText[s.text] = f.recent.PushBack(s)
+	f.bytes += s.bytes
+}
+
+// shrinkTo drops the least recently used steps until the others have at most some bytes.
+func (f *furtherSteps) shrinkTo(bytes int64) {
+	for f.bytes > bytes && f.recent.Len() > 0 {
 		oldest := f.recent.Remove(f.recent.Front()).(furtherStep)
 		delete(f.byText, oldest.text)
 		f.bytes -= oldest.bytes
 	}
-	f.byText[s.text] = f.recent.PushBack(s)
 }
 
 func (p *Program) compileFurther(text string) (*Step, error) {
@@ -88,17 +114,14 @@ func (p *Program) compileFurther(text string) (*Step, error) {
 		return nil, err
 	}
 	needs := s.needs()
-	if !p.needs.allows(needs) {
-		return nil, s.failure(errors.New("its microbatches exchange far more than those of the first batches " +
-			"(begin the data with one of its largest batches)"))
-	}
 	grown := func(wanted, announced int64) int64 { // memory that has to grow is replaced, so all of it counts
 		if wanted > announced {
 			return wanted
 		}
 		return 0
 	}
-	more := s.constantBytes() + grown(needs.Node+needs.Exchanged, p.needs.Node+p.needs.Exchanged)
+	more := s.constantBytes() + grown(needs.Node, p.needs.Node)
+	more += grown(needs.Exchanged, p.needs.Exchanged) * exchangeCopies
 	more += grown(needs.Lockstep, p.needs.Lockstep)
 	more += grown(needs.Thread+needs.Pass, p.needs.Thread+p.needs.Pass) * int64(runtime.GOMAXPROCS(0))
 	return s, checkMemory(fmt.Sprintf("the %s step for %d samples", s.Kind, s.BatchSize), more)

@@ -23,9 +23,13 @@ type Needs struct {
 	Exchanged    int64 // the bytes of the results of all exchanges of a step
 	TrailerBytes int
 	CarriedLen   int
+
+	// HasFurtherSteps says that a feed may bring steps with other needs. How such a step is divided depends on its
+	// shapes, so only MaxMessageBytes bounds its messages.
+	HasFurtherSteps bool
 }
 
-// Needs returns the needs of the program's steps. With a feed, the sizes of messages leave room for further steps.
+// Needs returns the needs of the steps in the program's file.
 func (p *Program) Needs() Needs { return p.needs }
 
 // sharedCopies is how many Shared a node may have: those of an attempt, of two spot checks, and one that is garbage.
@@ -89,36 +93,14 @@ func (n Needs) max(other Needs) Needs {
 	}
 }
 
-// allowance returns the result of Program.Needs.
-func (p *Program) allowance() (n Needs) {
+// totalNeeds returns the result of Program.Needs.
+func (p *Program) totalNeeds() (n Needs) {
 	var constants int64
 	for _, s := range p.steps {
 		n, constants = n.max(s.needs()), constants+s.constantBytes()
 	}
 	n.Node += constants
-	if p.config.LargestFed == 0 {
-		return n
-	}
-	// A further step may have larger tensors, and may be divided in another way. That for one sample sends the sample
-	// itself. If the tensors differ in length, then it even depends on these lengths which of them are divided.
-	const growth = 8
-	spare, microbatches := 1<<16, (p.config.LargestFed-1)/p.config.Microbatch+1
-	spareBytes := spare
-	if !p.Main.hasEvenBatch() {
-		spare, spareBytes = 1<<22, max(spareBytes, 1<<24/microbatches)
-	}
-	n.HasExchanges = true
-	n.Exchange = Exchange{growth*n.Exchange.Values + spare, growth*n.Exchange.GatheredBytes + spareBytes}
-	n.TrailerBytes = 2*n.TrailerBytes + growth*4*p.config.SampleLen + spareBytes
-	n.CarriedLen = growth*n.CarriedLen + p.GradientLen() + spare
-	if p.Main.gradient == nil || !p.Main.hasEvenBatch() { // so all gradients may be in trailers
-		n.TrailerBytes += 4 * lenOf(p.Weights)
-	}
+	n.HasFurtherSteps = p.config.LargestFed > 0
+	n.HasExchanges = n.HasExchanges || n.HasFurtherSteps
 	return n
-}
-
-// allows reports whether the messages of a step fit.
-func (n Needs) allows(step Needs) bool {
-	return n.Exchange.max(step.Exchange) == n.Exchange && step.TrailerBytes <= n.TrailerBytes &&
-		step.CarriedLen <= n.CarriedLen
 }

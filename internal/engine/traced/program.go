@@ -74,7 +74,7 @@ func New(file *program.File, c Config) (*Program, error) {
 	if err := inParallel(len(p.steps), func(i int) error { return p.steps[i].compile() }); err != nil {
 		return nil, err
 	}
-	p.needs = p.allowance()
+	p.needs = p.totalNeeds()
 	return p, nil
 }
 

@@ -223,8 +223,8 @@ func (s *Step) messages() (all []divide.Exchange) {
 	return append(all, s.trailer)
 }
 
-// maxMessageBytes bounds what all microbatches together send in an exchange or in their trailers.
-const maxMessageBytes = 1 << 30
+// MaxMessageBytes bounds what all microbatches together send in an exchange or in their trailers.
+const MaxMessageBytes = 1 << 30
 
 // measureMessages sets Exchanges and TrailerBytes.
 func (s *Step) measureMessages() error {
@@ -241,13 +241,14 @@ func (s *Step) measureMessages() error {
 			gathered = max(gathered, bytes)
 		}
 		isTrailer := len(s.Exchanges) == len(s.plan.Stages)-1
-		total := 4*values + gathered*int64(s.Microbatches())
+		summary := values / 128 // the bytes that each microbatch sends before a long sum
+		total := 4*values + (summary+gathered)*int64(s.Microbatches())
 		if isTrailer {
 			total = (4*values + gathered) * int64(s.Microbatches())
 		}
-		if total > maxMessageBytes {
+		if total > MaxMessageBytes {
 			const text = "its microbatches exchange %d MiB at once, want at most %d"
-			return fmt.Errorf(text, total>>20, maxMessageBytes>>20)
+			return fmt.Errorf(text, total>>20, MaxMessageBytes>>20)
 		}
 		if isTrailer {
 			s.TrailerBytes = int(4*values + gathered)
