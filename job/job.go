@@ -213,9 +213,9 @@ type Maths struct {
 	// Whose definitions of optimizers, losses, metrics, epochs and early stopping apply where frameworks differ:
 	// "dlnode", the default, or "keras".
 	Definitions string `yaml:"definitions,later,later=dlnode,omitempty"`
-	// With definitions: keras, the backend to follow: "jax", "tensorflow" or "torch". Equal values in global max pooling
-	// then share the gradient. Except with "jax", an absolute error of 0 has the gradient 0, and training metrics omit
-	// masked timesteps as validation does.
+	// With definitions: keras, the backend to follow: "jax", "tensorflow" or "torch". Equal values in global max
+	// pooling then share the gradient. Except with "jax", an absolute error of 0 has the gradient 0, and training
+	// metrics omit masked timesteps as validation does.
 	KerasBackend string `yaml:"keras_backend,later,omitempty"`
 	// The global batch size and the microbatch size.
 	Batch Batch `yaml:"batch"`

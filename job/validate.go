@@ -103,7 +103,8 @@ func (c *checker) job(j *Job) {
 	c.check("", field.OneOf("definitions", cmp.Or(j.Definitions, OwnDefinitions), OwnDefinitions, KerasDefinitions))
 	if j.KerasBackend != "" {
 		c.check("", field.OneOf("keras_backend", j.KerasBackend, nn.KerasBackends()...))
-		c.check("", field.Check(j.FollowsKeras(), "keras_backend", j.KerasBackend, "definitions: keras with this field"))
+		const want = "definitions: keras with this field"
+		c.check("", field.Check(j.FollowsKeras(), "keras_backend", j.KerasBackend, want))
 	}
 	c.batch(j.Batch)
 	c.shuffle(j)

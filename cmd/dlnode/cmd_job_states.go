@@ -28,7 +28,7 @@ type jobStatesCommand struct {
 // A stateRequest asks for the state after a step. The answer has the key "dir" with a checkpoint.
 type stateRequest struct {
 	Step    uint64         `json:"step"`
-	From    string         `json:"from"`    // a checkpoint to start from, instead of the last answer or the initial state
+	From    string         `json:"from"`    // a checkpoint that replaces the last answer or the initial state
 	History []report.Epoch `json:"history"` // the whole history of From, which may have a short one
 }
 
