@@ -7,6 +7,7 @@ decides that, since a few passes cannot show which orders are possible.
 
 from __future__ import annotations
 
+import itertools
 from typing import Any, NamedTuple
 
 import keras
@@ -18,6 +19,16 @@ from dlnode.keras._data._source import Reading
 # The stages of a tf.data.Dataset that keep the number and the order of its elements, and those that form batches.
 _ONE_TO_ONE = {"_MapDataset", "_ParallelMapDataset", "_PrefetchDataset", "_OptionsDataset"}
 _BATCHING = {"_BatchDataset", "_ParallelBatchDataset", "_PaddedBatchDataset"}
+
+# The operations that cannot order the rows of a batch by their values, unlike a sort or a gather. Whether a row depends
+# on the other rows of its batch shows while the dataset is stored.
+_KEEPING_ROWS = """
+    Abs Add AddV2 BiasAdd Cast ClipByValue ConcatV2 Const DivNoNan Equal Exp ExpandDims Fill Floor FloorDiv FloorMod
+    Greater GreaterEqual Identity IdentityN Less LessEqual Log Log1p LogicalAnd LogicalNot LogicalOr Maximum Minimum
+    MirrorPad Mul Neg NoOp NotEqual OneHot Pack Pad PadV2 PartitionedCall Placeholder Pow RealDiv Reshape ResizeArea
+    ResizeBicubic ResizeBilinear ResizeNearestNeighbor ReverseV2 Round Rsqrt Select SelectV2 Shape Slice Split SplitV
+    Sqrt Square Squeeze StridedSlice Sub Tile Transpose Unpack ZerosLike
+""".split()
 
 _DROPS = "it shuffles, and drops a remainder"
 
@@ -58,6 +69,9 @@ def _of_tf_data(dataset: Any) -> Order:
     has_remainder = samples % int(_private.dataset_setting(batching, "batch_size"))
     if has_remainder and _private.dataset_setting(batching, "drop_remainder"):
         return Order(obstacle=_DROPS)
+    later = itertools.takewhile(lambda stage: stage is not batching, _tf_data.stages(dataset))
+    if any(name not in _KEEPING_ROWS for stage in later for name in _tf_data.operations_of(stage)):
+        return Order(obstacle="it shuffles, and then maps its batches by a function that may reorder their samples")
     return Order(is_any=True)
 
 
@@ -76,4 +90,6 @@ def _of_data_loader(loader: Any) -> Order:
         return Order(obstacle="its sampler chooses the batches")
     if batching.drop_last and len(sampler) % batching.batch_size:
         return Order(obstacle=_DROPS)
+    if getattr(loader.collate_fn, "__name__", "") != "default_collate":
+        return Order(obstacle="it shuffles, and its collate_fn may reorder the samples of a batch")
     return Order(is_any=True)

@@ -77,6 +77,11 @@ def _prefetches(dataset: Any) -> bool:
 def _operations(dataset: Any) -> Iterator[str]:
     """Yield the operations that run in each pass."""
     for stage in stages(dataset):
-        for graph in _private.dataset_graphs(stage):
-            yield from (node.op for node in graph.node)
-            yield from (node.op for function in graph.library.function for node in function.node_def)
+        yield from operations_of(stage)
+
+
+def operations_of(stage: Any) -> Iterator[str]:
+    """Yield the operations in the functions of one stage."""
+    for graph in _private.dataset_graphs(stage):
+        yield from (node.op for node in graph.node)
+        yield from (node.op for function in graph.library.function for node in function.node_def)
