@@ -103,7 +103,7 @@ class Writer:
         self.file: io.BufferedWriter | None = None  # of the block that is being written
         self.first = 0  # its first batch
         self.named: dict[bytes, None] = {}  # the hashes of the programs that its batches name, in their order
-        self.programs: dict[bytes, bytes] = {}  # the hash of each program that this process has written
+        self.programs: set[bytes] = set()  # the hash of each program that this process has written
         self.sealed_at = self.released_at = 0.0
         self._keep_blocks()
 
@@ -189,16 +189,17 @@ class Writer:
 
     def _name_of(self, program: bytes) -> bytes:
         """Return the hash of a program, which is then on the disk."""
-        if program not in self.programs:
-            name, partial = hash_of([program]), self.directory / "program.partial"
+        name = hash_of([program])
+        if name not in self.programs:
+            partial = self.directory / "program.partial"
             partial.unlink(missing_ok=True)
             with self.disk.create(partial) as file:
                 file.write(program)
                 file.flush()
                 os.fsync(file.fileno())
             partial.replace(self._program_path(name))
-            self.programs[program] = name
-        return self.programs[program]
+            self.programs.add(name)
+        return name
 
     def _begin_block(self) -> io.BufferedWriter:
         partial = self.directory / "next.partial"

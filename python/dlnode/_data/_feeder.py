@@ -83,7 +83,7 @@ class Feeder:
         self.error: Exception | None = None  # with which a source has failed
         self.is_exhausted = False  # whether the training data has ended for good
         self.samples, self.bytes, self.seconds = 0, 0, 0.0  # that were read, and the time for that
-        self.programs: set[bytes] = set()  # that those batches have brought
+        self.programs: set[bytes] = set()  # the hashes of those that the batches have brought
         self.tracing_seconds = 0.0  # for the batches that were the first to bring one; `seconds` leaves them out
         self.has_been_full = False  # whether it has waited for a checkpoint
         self._reminder = Reminder()
@@ -251,7 +251,7 @@ class Feeder:
         self.samples += 0 if validates else batch.samples
         self.bytes += sum(array.nbytes for array in batch.arrays)
         if batch.program:
-            self.programs.add(batch.program)
+            self.programs.add(hash_of([batch.program]))
         return batch
 
     def _columns(self, arrays: Json) -> list[Any]:
