@@ -23,6 +23,7 @@ _REPORT_SECONDS = 10
 _KEY = np.dtype("S16")  # the hash of a sample
 
 _CHANGING = "each pass gives other samples"
+_WHOLE_BATCHES = "it shuffles whole batches, whose samples a traced step may couple"
 
 
 class Unstorable(Exception):
@@ -41,7 +42,8 @@ class Source(Protocol):
     shuffle: bool  # whether any order of the samples may occur
     is_stream: bool  # whether each pass may give other samples, or another order
     may_mix: bool  # whether a stream is shuffled by sample even if it could not give such an order
-    differences: list[str]  # from the framework, as warnings; storing may add to them
+    keeps_batches: bool  # whether, even then, one that shuffles whole batches is not stored
+    notes: list[str]  # on how its batches are changed; storing may add to them
 
 
 @dataclass
@@ -125,7 +127,7 @@ def store(directory: Path, source: Source, read: Callable[[], Iterable[Arrays]],
                 table.append(arrays)
             stored = Stored(table.rows, source.batch_size, source.shuffle, table.rows)
         if stored.in_a_pass < stored.samples:
-            source.differences.append(
+            source.notes.append(
                 f"a pass over the dataset has {stored.in_a_pass} of {stored.samples} samples, "
                 "but each epoch of dlnode has all"
             )
@@ -150,6 +152,7 @@ def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], source: S
     for arrays in read():
         table.append(arrays)
         batches.append(_keys(arrays))
+        _require_storable(not (source.keeps_batches and source.shuffle and len(batches) > 1), _WHOLE_BATCHES)
     sizes = [len(batch) for batch in batches]
     size = max(sizes)
     keys = first = np.concatenate(batches)
@@ -173,6 +176,8 @@ def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], source: S
             break
         _require_storable(moved > len(keys) - len(first), _CHANGING)
 
+    if source.keeps_batches and is_reordered:
+        _require_storable(len(batches) == 1 or _sets(seen) != _sets(batches), _WHOLE_BATCHES)
     _require_storable(not is_reordered or source.shuffle or source.may_mix, "each pass has another order")
     if is_reordered or source.shuffle and not source.may_mix:
         order = np.argsort(keys)  # the files, and with them the model, must not depend on the order of this pass
@@ -182,6 +187,11 @@ def _store_stream(table: _Table, read: Callable[[], Iterable[Arrays]], source: S
     full = sorted(sizes)[1:] if shuffle else sizes[:-1]
     _require_storable(set(full) <= {size}, "its batches have several sizes")
     return Stored(table.rows, size, shuffle, len(first))
+
+
+def _sets(batches: list[Any]) -> set[bytes]:
+    """Return which samples share a batch, given their keys."""
+    return {np.sort(keys).tobytes() for keys in batches}
 
 
 def _keys(arrays: Arrays) -> Any:

@@ -54,7 +54,7 @@ class ArrayBatches(keras.utils.PyDataset):
             self.random.shuffle(self.order)
         chosen = self.order[index * self.batch_size : (index + 1) * self.batch_size]
         batch = from_arrays(self.data.map(lambda array: _take(array, chosen)))
-        return tuple(part for part in batch if part is not None)
+        return keras.utils.pack_x_y_sample_weight(*batch)
 
 
 def _indexable(array: Any) -> Any:

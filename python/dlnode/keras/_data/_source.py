@@ -36,6 +36,11 @@ class Reading:
         return self.prefers_storing or self.is_inexact
 
     @property
+    def may_freeze(self) -> bool:
+        """Whether data that may change is stored once, as an earlier release did if the run needed stored data."""
+        return self.prefers_storing and self.is_inexact
+
+    @property
     def keeps_float64(self) -> bool:
         """Whether a step gets such an array as it is. JAX usually rounds it."""
         dtype = keras.backend.standardize_dtype(keras.ops.convert_to_tensor(np.zeros(1, "float64")).dtype)
@@ -65,10 +70,12 @@ class Source:
     augment: Json = field(default_factory=dict)
     scale: float = 1  # `read` gives the inputs times this number, so that pixels take one byte
     may_mix: bool = False  # as in Reading
+    keeps_batches: bool = False  # whether, even then, a stream that shuffles whole batches is not stored
     has_length: bool = True  # whether Keras knows the number of batches before it has read them
     is_sized_by_steps: bool = False  # whether the batch size is derived from a number of steps
     is_readable: bool = True  # False for a stand-in, which has only a first batch
     differences: list[str] = field(default_factory=list)  # from Keras, as warnings
+    notes: list[str] = field(default_factory=list)  # on how `may_mix` changes its batches
 
     # Returns what the stored samples depend on, so that the changes of a callback can be found.
     parts: Callable[[], list[Any]] = list

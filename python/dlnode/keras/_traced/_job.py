@@ -15,7 +15,7 @@ import numpy as np
 
 from dlnode._data import _feeder
 from dlnode._data._encoding import Tensors
-from dlnode._data._samples import Form, InexactSamples, Samples, form_of, size_of
+from dlnode._data._samples import InexactSamples, Samples, form_of, size_of
 from dlnode._graph._file import as_text, from_text
 from dlnode._graph._state import WEIGHT_ROLES
 from dlnode._json import Json
@@ -33,7 +33,8 @@ from dlnode.keras._traced._batches import for_step
 from dlnode.keras._traced._capture import capture
 from dlnode.keras._traced._eager import EagerSteps
 from dlnode.keras._traced._front import Front, find_front
-from dlnode.keras._traced._logs import Logs
+from dlnode.keras._traced._further import Programs
+from dlnode.keras._traced._logs import Logs, Shape, shape_of
 from dlnode.keras._traced._stored import initial_tensors, stored_tensors
 from dlnode.keras._variables import Tensor
 from dlnode.keras._versions import Rules
@@ -66,7 +67,6 @@ class Tracing(Converted):
         self._require_feeds(has_one_shape)
 
         self.trace(follows_kernels=True)
-        self.step_types: dict[Any, Any] = {}  # in which a step receives an array, by the type of that
         self.step_logs = Logs(self.file["steps"])
         self.job_scalars = self.step_logs.names
         self.checked_plan: Json = {}  # of a whole batch
@@ -93,13 +93,16 @@ class Tracing(Converted):
         self.captured = capture(self.model, self.example, *sizes, test, self._seed(), self.front, follows_kernels)
         self.file = json.loads(self.captured.file)
         self.steps = {(step["kind"], step["batch_size"]): step for step in self.file["steps"]}  # of the job
-        self.further: dict[tuple[str, Form], bytes] = {}  # the program that each form of a fed batch brings, if any
+        self.further = Programs()  # that fed batches bring; empty for a form whose step the job has
         state = self.captured.state
         self.tensors = stored_tensors(state, [entry for entry in state.entries if entry.role in WEIGHT_ROLES])
 
     def _require_storable(self) -> None:
         if self.training.augment:
             raise NeedsFeed("a traced step cannot augment on the nodes", is_validation=False)
+        for data in self.request.data:
+            if data.source:  # an earlier release mixed the batches of a traced step, unless they were shuffled whole
+                data.source.keeps_batches = data.reading.is_inexact
         if not self.validation or self.validation.fed:
             return
         if self.validation.scale != self.training.scale:
@@ -142,7 +145,8 @@ class Tracing(Converted):
     # The comparison with Keras
 
     def check(self, directory: Path, machines: int) -> None:
-        if self.captured.tracer.follows_kernels:  # a stored run is resumed after the check of today's steps
+        """The result of `as_of` is not checked, since it is a copy of a conversion that has passed the check."""
+        if self.captured.tracer.follows_kernels:
             self.checked_plan = _check.check_traced(self, directory, machines)
 
     def warn(self) -> None:
@@ -183,25 +187,40 @@ class Tracing(Converted):
         if (kind, size) in self.steps:
             return dict(self.steps[kind, size])
         blank = self.examples[kind].map(lambda array: np.broadcast_to(array[:1], (size, *array.shape[1:])))
-        return dict(json.loads(self.captured.further(kind, blank))["steps"][0])
+        return self.step_for(kind, blank)
 
-    def _further_program(self, kind: str, batch: Batch, tensors: list[Any]) -> bytes:
+    def step_for(self, kind: str, batch: Batch) -> Json:
+        """Return the step for the shapes of a batch, in the JSON form."""
+        own = self._own_step(kind, batch)
+        return dict(own or json.loads(self.captured.further(kind, batch))["steps"][0])
+
+    def _own_step(self, kind: str, batch: Batch) -> Json | None:
+        """Return the job's step for a batch, if it has one."""
+        own, tensors = self.steps.get((kind, batch.size)), self.captured.tensors(batch)
+        given = [f"{tensor.dtype}[{','.join(map(str, tensor.shape))}]" for tensor in tensors]
+        return own if own and self._batch_inputs(own) == given else None
+
+    def _batch_inputs(self, step: Json) -> list[str]:
+        return list(step["function"]["inputs"][len(self.file["state"]) :])
+
+    def batch_shapes(self, step: Json) -> list[Shape]:
+        """Return the shapes of the batch tensors that a step takes."""
+        return list(map(shape_of, self._batch_inputs(step)))
+
+    def _further_program(self, kind: str, batch: Batch) -> bytes:
         """Return the program that a batch of the feed must bring, or nothing if the job has its step."""
-        key = kind, form_of(tensors)
-        if key not in self.further:
-            own = self.steps.get((kind, size_of(tensors)))
-            shapes = [f"{tensor.dtype}[{','.join(map(str, tensor.shape))}]" for tensor in tensors]
-            if own and own["function"]["inputs"][len(self.file["state"]) :] == shapes:
-                self.further[key] = b""
-            else:
-                file = self.captured.further(kind, batch)
-                self.step_logs.add(json.loads(file)["steps"][0])
-                self.further[key] = as_text(file)
-        return self.further[key]
+        if self._own_step(kind, batch):
+            return b""
+        file = self.captured.further(kind, batch)
+        self.step_logs.add(json.loads(file)["steps"][0])
+        return as_text(file)
 
     # The data
 
     def _for_step(self, batch: Batch, is_training: bool) -> Batch:
+        has_only_weights = batch.y is None and batch.weight is not None
+        is_supported = not has_only_weights or self.request.training.reading.is_inexact
+        require(is_supported, "sample weights without targets are not supported; make them a part of x")
         batch = batch if self.keeps_float64 else in_float32(batch)
         return for_step(batch, self.front, self.request.class_weight, is_training)
 
@@ -224,16 +243,12 @@ class Tracing(Converted):
 
     def for_feed(self, batch: Batch, is_training: bool) -> _feeder.Batch | Tensors:
         batch = self._for_step(batch, is_training)
-        tensors = [np.array(array, self._step_type(array.dtype), order="C") for array in batch.arrays]
-        program = self._further_program("train" if is_training else "test", batch, tensors)
+        kind, tensors = "train" if is_training else "test", self.captured.tensors(batch)
+        program = self.further.get((kind, form_of(tensors)), lambda: self._further_program(kind, batch))
         if isinstance(self.samples, InexactSamples):
             return _feeder.Batch(self._arrays(batch, 1), program)
-        return Tensors(tensors, size_of(tensors), program, is_for_step=True)
-
-    def _step_type(self, dtype: Any) -> Any:
-        if dtype not in self.step_types:
-            self.step_types[dtype] = np.dtype(self.captured.tracer.dtype(np.empty(1, dtype)))
-        return self.step_types[dtype]
+        copies = [tensor.copy() for tensor in tensors]  # a source may reuse its arrays
+        return Tensors(copies, size_of(copies), program, is_for_step=True)
 
     def read(self, source: Source) -> Iterator[dict[str, Any]]:
         batches = source.read(math.ceil(CHUNK_VALUES / self.samples.size))
@@ -347,15 +362,19 @@ class Tracing(Converted):
         return _resuming.has_same_steps(self, from_text(job["program"]["steps"]), run, directory)
 
     def resume(self, run: Run) -> None:
-        """Take the steps and the columns of the stored job. The first batches of fed data may have other sizes now."""
+        """Take the steps and the columns of the stored job. The first fed batches may have other shapes now."""
         job = _job_file.read(run.path / "job.yaml")
-        self.steps = {(step["kind"], step["batch_size"]): step for step in from_text(job["program"]["steps"])["steps"]}
+        steps = from_text(job["program"]["steps"])["steps"]
+        if steps != list(self.steps.values()):
+            self.steps, self.further = {(step["kind"], step["batch_size"]): step for step in steps}, Programs()
+            self.step_logs = Logs(steps)
+            self.job_scalars = self.step_logs.names
         if not run.has_exact_batches:
             arrays = job["data"]["arrays"]
             files = {part["name"]: run.path / arrays["path"] / f"{part['name']}.npy" for part in arrays["inputs"]}
             widths = {name: np.load(path, mmap_mode="r").shape[1] for name, path in files.items()}
             first = next(step for (kind, _), step in self.steps.items() if kind == "train")
-            values = sum(_sample_size(shape) for shape in first["function"]["inputs"][len(self.file["state"]) :])
+            values = sum(math.prod(shape[1:]) for shape in self.batch_shapes(first))
             self.samples = InexactSamples(widths, [part["name"] for part in arrays.get("targets", ())], values)
 
 
@@ -369,8 +388,3 @@ def _whole_batch(source: Source) -> Batch:
     if source.scale == 1:
         return batch
     return batch._replace(x=keras.tree.map_structure(lambda array: np.float32(array / source.scale), batch.x))
-
-
-def _sample_size(shape: str) -> int:
-    """Return the number of values in a sample of a batch tensor, given its shape in the JSON form."""
-    return int(math.prod(json.loads(shape[shape.index("[") :])[1:]))

@@ -20,9 +20,12 @@ class Logs:
     """The shape of a log may follow that of the batch. The job reports NaN for the values that a smaller log lacks."""
 
     def __init__(self, steps: Iterable[Json]) -> None:
-        """The steps are those for whole batches, in the JSON form."""
-        self.shapes = {step["kind"]: _shapes(step) for step in steps}
-        self.smaller: dict[tuple[str, str], set[Shape]] = collections.defaultdict(set)  # by kind and key
+        """The steps are in the JSON form. The first of each kind is that for a whole batch."""
+        self.shapes: dict[str, dict[str, Shape]] = {}  # by kind and key
+        self.smaller: dict[tuple[str, str], set[Shape]] = collections.defaultdict(set)  # likewise
+        for step in steps:
+            self.shapes.setdefault(step["kind"], _shapes(step))
+            self.add(step)
 
     def add(self, step: Json) -> None:
         """Learn the shapes in the step for another batch."""
@@ -55,12 +58,17 @@ class Logs:
         return elements[: math.prod(shape)].reshape(shape)
 
 
+def shape_of(text: str) -> Shape:
+    """Return the shape in a text such as "float32[8,3]"."""
+    return tuple(json.loads(text[text.index("[") :]))
+
+
 def _shapes(step: Json) -> dict[str, Shape]:
     """Return the shape of each log."""
     function = step["function"]
     shapes = function["inputs"] + [shape for op in function["ops"] for shape in op["results"]]
     outputs = function["outputs"][len(function["outputs"]) - len(step["logs"]) - len(step.get("assertions", ())) :]
-    return {key: tuple(json.loads(shapes[i][shapes[i].index("[") :])) for key, i in zip(step["logs"], outputs)}
+    return {key: shape_of(shapes[i]) for key, i in zip(step["logs"], outputs)}
 
 
 def _names(key: str, shape: Shape) -> list[str]:

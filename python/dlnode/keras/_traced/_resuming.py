@@ -13,19 +13,21 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import keras
 import numpy as np
 
 from dlnode._graph import _compare
 from dlnode._graph._file import from_text
 from dlnode._graph._state import LATER_STEP, Arrays, with_later_optimizers
 from dlnode._json import Json
-from dlnode._refusals import TranslationError
+from dlnode._refusals import TranslationError, require
 from dlnode._run import _job_file
 from dlnode._run._probe import run_step
 from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _private, _versions
 from dlnode.keras._arguments import Sizing
 from dlnode.keras._converted import job_seed
+from dlnode.keras._data._batches import Batch
 
 if TYPE_CHECKING:
     from dlnode.keras._traced._job import Tracing
@@ -107,15 +109,35 @@ def has_same_steps(t: Tracing, file: Json, run: Run, directory: Path) -> bool:
     """Report whether the program of a run, which has the variables of a traced model, computes that model's steps."""
     if {step["kind"] for step in file["steps"]} != t.examples.keys():
         return False
+    if not run.has_exact_batches and not all(_has_same_samples(t, stored) for stored in file["steps"]):
+        return False
     may_differ = run.converter != _versions.converter()
-    pairs = ((stored, t.step(stored["kind"], stored["batch_size"])) for stored in file["steps"])
     try:
-        return all(_is_same(t, *pair, may_differ, directory / str(number)) for number, pair in enumerate(pairs))
+        steps = enumerate(file["steps"])
+        return all(_is_same(t, stored, may_differ, directory / str(number)) for number, stored in steps)
     except TranslationError:  # only one of the two programs has a step for this batch
         return False
 
 
-def _is_same(t: Tracing, stored: Json, traced: Json, may_differ: bool, directory: Path) -> bool:
+def _has_same_samples(t: Tracing, stored: Json) -> bool:
+    """Compare the shapes of the samples. Nothing else identifies the fed data in the run of an earlier release."""
+    tensors = t.captured.tensors(t.examples[stored["kind"]])
+    return [tensor.shape[1:] for tensor in tensors] == [shape[1:] for shape in t.batch_shapes(stored)]
+
+
+def _batch_for(t: Tracing, stored: Json) -> Batch:
+    """Return the first batch in the shapes of a stored step. Those of fed data may differ in each process."""
+    example, shapes = t.examples[stored["kind"]], t.batch_shapes(stored)
+    has_same_axes = [tensor.ndim for tensor in t.captured.tensors(example)] == list(map(len, shapes))
+    require(has_same_axes, "the stored step takes other tensors")
+    remaining = iter(shapes)
+    leaves = keras.tree.flatten(tuple(example))
+    resized = [leaf if leaf is None else np.resize(leaf, next(remaining, 0)) for leaf in leaves]
+    return Batch(*keras.tree.pack_sequence_as(tuple(example), resized))
+
+
+def _is_same(t: Tracing, stored: Json, may_differ: bool, directory: Path) -> bool:
+    traced = t.step_for(stored["kind"], _batch_for(t, stored))
     old, new = stored["function"], traced["function"]
     if stored["logs"] != traced["logs"] or old["inputs"] != new["inputs"]:
         return False
@@ -129,9 +151,9 @@ def _is_same(t: Tracing, stored: Json, traced: Json, may_differ: bool, directory
 
 def _agree(t: Tracing, stored: Json, traced: Json, later: int, directory: Path) -> bool:
     """Report whether two steps give the same logs and next state for the first batch, some steps after the start."""
-    entries, size = t.captured.state.entries, stored["batch_size"]
+    entries = t.captured.state.entries
     state = with_later_optimizers(entries, t.captured.state.read(), later, _MOMENT)
-    batch = t.captured.tensors(t.examples[stored["kind"]].map(lambda a: np.resize(a, (size, *a.shape[1:]))))
+    batch = t.captured.tensors(_batch_for(t, stored))
     outputs = zip(entries, stored["function"]["outputs"], traced["function"]["outputs"])
     changed = [i for i, (entry, old, new) in enumerate(outputs) if (old, new) != (i, i) and state[entry.name].size]
 
