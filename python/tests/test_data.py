@@ -66,14 +66,17 @@ def test_the_order_of_a_shuffled_dataset_does_not_change_the_model(tmp_path):
     assert sorted(stored.tolist()) == sorted(np.hstack([x, y]).tolist())
 
 
-def test_only_machines_mixes_the_batches_of_a_dataset_and_says_so():
+@pytest.mark.filterwarnings("error::dlnode.keras.DifferenceWarning")
+def test_only_machines_mixes_the_batches_of_a_dataset_and_says_so(capsys):
     model, x, y = regression()
-    with pytest.warns(DifferenceWarning, match="36 of 40"), pytest.warns(DifferenceWarning, match="drops a remainder"):
-        fit(model, slices((x, y)).shuffle(40).batch(6, drop_remainder=True), machines=2)
+    fit(model, slices((x, y)).shuffle(40).batch(6, drop_remainder=True), machines=2)
+    said = capsys.readouterr().err
+    assert "36 of 40" in said
+    assert "drops a remainder" in said
 
 
-def classifier(*first):
-    return stack((6, 8, 3), *first, layers.Flatten(), layers.Dense(1, "sigmoid"), loss="binary_crossentropy")
+def classifier(*first, size=(6, 8)):
+    return stack((*size, 3), *first, layers.Flatten(), layers.Dense(1, "sigmoid"), loss="binary_crossentropy")
 
 
 @pytest.fixture
@@ -82,8 +85,8 @@ def flow(tmp_path):
         folder = tmp_path / "photos" / "ab"[index % 2]
         folder.mkdir(parents=True, exist_ok=True)
         Image.fromarray(np.random.randint(256, size=(9, 9, 3), dtype="uint8")).save(folder / f"{index}.png")
-    return lambda **settings: ImageDataGenerator(**settings).flow_from_directory(
-        tmp_path / "photos", (6, 8), class_mode="binary", batch_size=5, shuffle=False
+    return lambda size=(6, 8), **settings: ImageDataGenerator(**settings).flow_from_directory(
+        tmp_path / "photos", size, class_mode="binary", batch_size=5, shuffle=False
     )
 
 
@@ -92,17 +95,25 @@ def test_image_generators_train_as_in_keras(flow):
 
 
 def test_the_augmentation_of_a_generator_becomes_the_job(flow, tmp_path):
-    images = flow(rescale=1 / 255, rotation_range=20, width_shift_range=0.25, horizontal_flip=True)
-    with pytest.warns(DifferenceWarning, match="not square"):
-        fit(classifier(), images, validation_data=images, shuffle=False, dir=tmp_path)
+    images = flow(rescale=1 / 255, width_shift_range=0.25, horizontal_flip=True)
+    fit(classifier(), images, validation_data=images, shuffle=False, dir=tmp_path)
     assert field(tmp_path, "feed") | {"largest_batch": 0} == {"training": False, "validation": True, "largest_batch": 0}
-    wanted = {"rotation_range": 20, "horizontal_flip": True, "height_shift_range": 2 / 6, "fill_mode": "nearest"}
+    wanted = {"horizontal_flip": True, "height_shift_range": 2 / 6, "fill_mode": "nearest"}
     assert field(tmp_path, "augment") == wanted
     assert np.array_equal(np.load(tmp_path / "data-1/training/x1.npy")[:5], flow()[0][0])
     with pytest.raises(TranslationError, match="is random"):  # these are fed, which `machines` rules out
         fit(classifier(), flow(preprocessing_function=lambda x: x * np.random.rand() / 255), machines=2)
     with pytest.raises(TranslationError, match="all pixels"):
-        fit(classifier(), flow(preprocessing_function=np.sqrt, rotation_range=9), machines=2)
+        fit(classifier(), flow(preprocessing_function=np.sqrt, vertical_flip=True), machines=2)
+    with pytest.raises(TranslationError, match="it augments its images"):
+        fit(classifier(), images, validation_data=images, machines=2)
+
+
+def test_the_job_rotates_only_square_images_of_a_generator(flow, tmp_path):
+    fit(classifier(size=(6, 6)), flow((6, 6), rotation_range=20), shuffle=False, dir=tmp_path / "square")
+    assert field(tmp_path / "square", "augment") == {"rotation_range": 20, "fill_mode": "nearest"}
+    fit(classifier(), flow(rotation_range=20), shuffle=False, dir=tmp_path)
+    assert field(tmp_path, "feed")["training"]
 
 
 def test_random_layers_become_the_job(tmp_path):
@@ -110,6 +121,13 @@ def test_random_layers_become_the_job(tmp_path):
     fit(model, floats(8, 6, 8, 3), np.arange(8) % 2, dir=tmp_path)
     zoom = {"zoom_range": [0.75, 1.25], "zoom_keeps_aspect_ratio": True}
     assert field(tmp_path, "augment") == {"vertical_flip": True, **zoom, "fill_mode": "reflect", "cval": 0}
+
+
+def test_keras_computes_several_random_layers_that_interpolate(tmp_path):
+    model = classifier(layers.RandomTranslation(0.1, 0.1), layers.RandomZoom(0.25))
+    fit(model, floats(8, 6, 8, 3), np.arange(8) % 2, dir=tmp_path)
+    assert field(tmp_path, "feed")["training"]
+    assert "augment" not in (tmp_path / "fit-1/job.yaml").read_text()
 
 
 def test_a_number_of_steps_sets_the_batch_size():

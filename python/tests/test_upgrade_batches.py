@@ -19,14 +19,23 @@ import tensorflow as tf
 from common import fit, hash_of, stack
 from keras import callbacks, layers
 
-ARCHIVE = Path(__file__).parent / "testdata/fits-2-batches.tar.gz"
-NAMES = "padded", "mixed"
+BACKEND = keras.backend.backend()
+ARCHIVE = Path(__file__).parent / f"testdata/fits-2-batches{'' if BACKEND == 'jax' else '-' + BACKEND}.tar.gz"
+NAMES = ("padded", "mixed") if BACKEND == "jax" else ("float64", "interpolated")
 
-pytestmark = [
-    pytest.mark.traced,
-    pytest.mark.skipif(keras.backend.backend() != "jax", reason="the fits were recorded with JAX"),
-    pytest.mark.filterwarnings("ignore:.*shuffle"),
-]
+pytestmark = [pytest.mark.traced, pytest.mark.filterwarnings("ignore:.*shuffle")]
+
+
+class Rows(keras.utils.PyDataset):  # type: ignore[misc]
+    def __init__(self, x: Any) -> None:
+        super().__init__()
+        self.x = x
+
+    def __len__(self) -> int:
+        return 3
+
+    def __getitem__(self, index: int) -> Any:
+        return self.x[index::3], self.x[index::3, 1]
 
 
 def train(name: str, directory: Path | None, on_epoch_end: Callable[..., Any] = lambda *_: None) -> Any:
@@ -36,6 +45,11 @@ def train(name: str, directory: Path | None, on_epoch_end: Callable[..., Any] = 
     if name == "mixed":
         data = tf.data.Dataset.from_tensor_slices((x, x[:, 1])).shuffle(4).batch(4)
         return fit(stack((5,), layers.Dense(1)), data, **arguments)
+    if name == "float64":  # the table lacks the optimizer
+        return fit(stack((5,), layers.Dense(1), optimizer="nadam"), Rows(x.astype("float64") / 7), **arguments)
+    if name == "interpolated":
+        parts = layers.RandomRotation(0.1), layers.RandomZoom(0.2), layers.Flatten(), layers.Dense(1)
+        return fit(stack((3, 5, 1), *parts), x.reshape(4, 3, 5, 1), x[:4, 1], **arguments)
     model = stack((None,), layers.Embedding(11, 2), layers.GlobalAveragePooling1D())
     batches = ((x[i % 9 :][:3, : 4 + i % 2].astype("int64"), x[i % 7 :][:3, :2]) for i in itertools.count())
     return fit(model, batches, steps_per_epoch=3, **arguments)
@@ -54,6 +68,7 @@ def test_a_run_resumes_with_the_batches_with_which_it_began(stored: Path, name: 
     assert [path.name for path in stored.glob(f"{name}/fit-*")] == ["fit-1"]
 
 
+@pytest.mark.skipif(BACKEND != "jax", reason="its fits were recorded with JAX")
 def test_a_new_run_beside_it_keeps_its_batches(stored: Path) -> None:
     train("mixed", stored / "padded")
     assert "\nfeed:" in (stored / "padded/fit-2/job.yaml").read_text()

@@ -21,9 +21,10 @@ def say_short_epochs(epochs: Epochs) -> None:
 def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing: Sizing, verbose: int) -> None:
     request = choice.t.request
     if choice.is_traced and verbose:
-        part = choice.obstacle.removesuffix(" is not supported").replace("dlnode would not run its own", "it has its own")
+        part = choice.obstacle.removesuffix(" is not supported")
         say(f"tracing the training step, because the model goes beyond dlnode's built-in layers ({part})")
-    for note in plan["notes"]:
+    mixing = (note for data in request.data if data.source for note in data.source.notes)
+    for note in dict.fromkeys([*mixing, *plan["notes"]]):
         say(note)
     fed = [(data.name, data.source.fed.reason) for data in request.data if data.source and data.source.fed]
     if placement.size > plan["nodes"]:

@@ -50,6 +50,7 @@ class Rules:
     """
 
     version: int = 2
+    interpolates_once: bool = False  # for several random layers, as in the runs of earlier releases
 
     @property
     def follows_backend_at_kinks(self) -> bool:

@@ -60,17 +60,19 @@ def _without_transformations(iterator: Any, reading: Reading) -> Source:
         require(are_equal(first, again), "its preprocessing_function is random")
     augment = _augment.of_generator(generator, *pixels.shape[1:3])
     if reading.is_validation:
-        require(not augment or reading.prefers_storing, "it augments its images")
+        require(not augment or reading.may_freeze, "it augments its images")
         if augment:
             source.differences.append(
-                "the generator of validation_data augments its images, but dlnode validates on the original ones"
+                "the generator of validation_data augments its images, "
+                "but this run of an earlier release validates on the original ones"
             )
         return source
 
     if pixels.shape[1] != pixels.shape[2] and augment.keys() & {"rotation_range", "shear_range", "zoom_range"}:
+        require(reading.is_inexact, "it rotates, shears or zooms images that are not square")
         source.differences.append(
             "ImageDataGenerator rotates, shears and zooms an image that is not square around a point beside its "
-            "center, but dlnode around the center. Square images, or layers such as RandomRotation, give equal results"
+            "center, but this run of an earlier release around the center"
         )
     is_autoencoder = getattr(iterator, "class_mode", None) == "input"
     require(not (augment and is_autoencoder), 'augmentation is not supported with class_mode="input"')

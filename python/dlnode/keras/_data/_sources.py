@@ -43,7 +43,7 @@ _PROBED_BATCHES = 4  # whose sizes decide the microbatches of a feed
 _PEEKED_BATCHES = 2  # that Keras reads before training; no more are read if a callback could change them
 
 _FROZEN = "the {} data is stored once, although {}; for the run of an earlier release, it has to be"
-_MIXED = "all training samples are shuffled, although {}; for machines= and for runs of earlier releases, they are"
+_MIXED = "for {}, all training samples are shuffled into new batches. Otherwise x would be fed, because {}"
 
 _SURVEY_SECONDS = 10
 _SURVEYED_ROWS = 256  # of arrays, at once
@@ -84,15 +84,21 @@ def open_fed(data: Batch, reading: Reading, reason: str) -> Source:
 
 def _stored(x: Any, reading: Reading) -> Source:
     """Return a dataset as a stored source, or raise NeedsFeed."""
+    order = _order.of(x, reading)
+    if order.obstacle and not reading.may_mix:
+        raise NeedsFeed(order.obstacle, reading.is_validation)
+    source = _images.open_images(x, reading) if _images.is_image_iterator(x) else _stored_stream(x, reading, order)
+    if order.obstacle and not reading.is_validation:
+        cause = "the run of an earlier release" if reading.is_inexact else "machines="
+        source.notes.append(_MIXED.format(cause, order.obstacle))
+    return source
 
+
+def _stored_stream(x: Any, reading: Reading, order: _order.Order) -> Source:
     def require_storable(condition: object, reason: str) -> None:
         if not condition:
             raise NeedsFeed(reason, reading.is_validation)
 
-    order = _order.of(x, reading)
-    require_storable(not order.obstacle or reading.may_mix, order.obstacle)
-    if _images.is_image_iterator(x):
-        return _images.open_images(x, reading)
     classes = {base.__name__ for base in type(x).__mro__}
     elements: Callable[[], Iterable[Any]]
     if isinstance(x, keras.utils.PyDataset):
@@ -109,7 +115,7 @@ def _stored(x: Any, reading: Reading) -> Source:
         doubt = _doubt_of_items(x.dataset, reading) if is_indexed else "it iterates over Python code"
     else:
         raise NeedsFeed(f"it is a {type(x).__name__}", reading.is_validation)
-    require_storable(not doubt or reading.prefers_storing and reading.is_inexact, doubt)
+    require_storable(not doubt or reading.may_freeze, doubt)
 
     needed = (reading.steps or 0) * reading.epochs
     if needed and not has_length:
@@ -117,8 +123,6 @@ def _stored(x: Any, reading: Reading) -> Source:
         require_storable(has_ended, "it is much longer than the steps that are needed")
     source = _stream(elements, shuffle if reading.may_mix else order.is_any)
     source.has_length, source.may_mix = has_length, reading.may_mix
-    if order.obstacle and not reading.is_validation:
-        source.differences.append(_MIXED.format(order.obstacle))
     if doubt:
         source.differences.append(_FROZEN.format("validation" if reading.is_validation else "training", doubt))
     return source
@@ -171,6 +175,8 @@ def _shuffles_arrays(reading: Reading) -> bool:
 
 
 def _arrays(data: Batch, reading: Reading) -> Source:
+    if data.y is None and not reading.is_inexact:  # Keras then ignores sample_weight, but an earlier release stored it
+        data = data._replace(weight=None)
     count, batch_size, dense = count_samples(data), _batch_size(data, reading), sliceable(data)
 
     def read(size: int) -> Iterator[Batch]:

@@ -26,6 +26,8 @@ def add_layer(augment: Json, layer: Any, rules: Rules) -> None:
     require_defaults(layer, RANDOM_LAYERS[type(layer)].split())
     fields = _layer_fields(layer)
     require(not fields.keys() & augment.keys(), "repeating a random transformation is not supported")
+    is_second = "fill_mode" in augment and type(layer) is not layers.RandomFlip
+    require(not is_second or rules.interpolates_once, "a second random layer that interpolates is not supported")
     augment |= fields
     if type(layer) is layers.RandomFlip and len(fields) == 2 and rules.augments_as_layers:
         augment["flips_together"] = True

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import math
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,7 @@ def translate(request: Request, rules: Rules, refusals: Refusals) -> Translation
     Each part is examined as far as the obstacles of the others allow.
     """
     model, training = request.model, request.training.source
+    rules = replace(rules, interpolates_once=request.training.reading.is_inexact)
     _obstacles.refuse_settings(request, refusals)
     has_own_step = bool(_objects.own_methods(model, is_trained=True))
     with refusals.about("compile"):

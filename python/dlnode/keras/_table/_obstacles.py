@@ -47,7 +47,7 @@ def _refuse_layer(layer: Any, is_trained: bool, refusals: Refusals) -> None:
     name = describe(layer)
     with refusals.about(name):
         own = own_methods(layer, is_trained)
-        require(not own, f"dlnode would not run its own {' and '.join(own)}")
+        require(not own, f"it has its own {' and '.join(own)}")
     with refusals.about(name):
         policy = layer.dtype_policy.name
         is_other = policy != "float32" and "float" in policy and type(layer) is not keras.layers.InputLayer
@@ -62,7 +62,7 @@ def _refuse_layer(layer: Any, is_trained: bool, refusals: Refusals) -> None:
     if is_part:  # such as the cell of a recurrent layer; the table checks its own classes
         with refusals.about(name):
             replaced = replaced_methods(layer)
-            require(not replaced, f"dlnode would not run its own {' and '.join(replaced)}")
+            require(not replaced, f"it has its own {' and '.join(replaced)}")
 
 
 def refuse_eager_code(request: Request, traced: Trace, refusals: Refusals) -> None:
