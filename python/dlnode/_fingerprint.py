@@ -1,33 +1,28 @@
-"""Describes an object of the user's, such as a dataset or a callback, by hashes that another process can compare.
-
-It follows attributes, containers, closures, the globals that code names, and the locals of a generator. It calls none
-of the user's code, and imports no framework.
-"""
+"""Describes an object of the user's, such as a dataset or a callback, by hashes that another process can compare."""
 
 from __future__ import annotations
 
+import collections
 import contextlib
-import functools
 import hashlib
 import itertools
 import numbers
 import os
-import sys
-import sysconfig
 import types
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
 
-_DEPTH = 40
-_MOST_OBJECTS = 200_000
-_MOST_FILES = 20_000
-_FILE_BYTES = 32 << 20  # that are read in all; further files count with their sizes
-_CHUNK_BYTES = 4 << 20
+from dlnode._walk import STRUCTURES, Part, Walk, is_of_library, is_scalar
 
-_LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
+_MOST_FILES = 20_000
+_PART_BYTES = 32 << 20  # of the files that one part names, which are read; further ones count with their times
+_FILE_BYTES = 256 << 20  # the same for all parts
+_CHUNK_BYTES = 4 << 20
+_LONGEST_SETTING = 16  # a longer list of numbers counts as an array
 
 # The objects of a library are followed only if their modules begin like these. Others hold graphs, locks and models.
 _DATA_MODULES = (
@@ -36,6 +31,7 @@ _DATA_MODULES = (
     "keras.src.legacy.preprocessing",
     "keras.src.optimizers.schedules",
     "scipy.sparse",
+    "sklearn",
     "tensorflow.python.data",
     "torch.utils.data",
     "torchvision",
@@ -44,16 +40,37 @@ _DATA_MODULES = (
 _MODEL_MODULES = "keras.src.layers.layer", "keras.src.backend.common.variables", "torch.nn.modules.module"
 
 
-class Fingerprint(NamedTuple):
-    contents: str  # of its arrays and file names, in any order of their rows; empty if it has none
-    attributes: str  # of the numbers and texts that it reaches without passing through code
-    rest: str  # of its code, of the numbers and texts which that reaches, and of the contents of its files
+@dataclass(frozen=True)
+class Fingerprint:
+    contents: str  # of its arrays and lists of file names, each in any order of its rows; empty if it has none
+    samples: str  # of the paths to those, and of which rows belong together in arrays of one length
+    order: str  # of those rows
+    settings: str  # of the numbers and texts that it reaches
+    code: str  # of the user's
+    files: dict[str, str]  # by the path of each part that names some: a hash of their contents
+    length: int  # of its longest array
+
+    @classmethod
+    def of_arrays(cls, *arrays: Any) -> Fingerprint:
+        return cls(digest(*arrays), "", "", "", "", {}, 0)
 
 
-def fingerprint(thing: Any, reads_files: bool = True) -> Fingerprint:
-    walk = _Walk(reads_files)
-    walk.visit(thing, "", is_attribute=True, depth=0)
-    return Fingerprint(digest(*sorted(walk.contents)) if walk.contents else "", *map(digest, walk.notes))
+def fingerprint(thing: Any, files: Files | None = None) -> Fingerprint:
+    """Without `files`, the name of a file is only a text."""
+    settings, code, arrays, hashes = [], [], {}, {}
+    for path, value, array in _described(thing):
+        if isinstance(value, types.CodeType):
+            code.append(_instructions(value))
+        elif array is not None and array.size > 1:
+            arrays[f"{len(arrays)} {path}"] = _Rows(array)
+        elif (setting := _setting(value) if array is None else ascii(array.tolist())) is not None:
+            settings.append((path, setting))
+        if files and (hashed := files.digest(_texts(value, array))):
+            hashes[path] = hashed
+    contents = digest(*sorted(rows.unordered for rows in arrays.values())) if arrays else ""
+    order = digest(*(rows.hashes for rows in arrays.values()))
+    length = max((len(rows.hashes) for rows in arrays.values()), default=0)
+    return Fingerprint(contents, _samples(arrays), order, digest(settings), digest(code), hashes, length)
 
 
 def digest(*parts: Any) -> str:
@@ -70,97 +87,125 @@ def digest(*parts: Any) -> str:
 
 
 def names_in(thing: Any) -> set[str]:
-    """Return the attributes and the globals that the user's code within an object names."""
-    walk = _Walk(reads_files=False, reads_arrays=False)
-    walk.visit(thing, "", is_attribute=True, depth=0)
-    return walk.names
+    """Return the attributes and globals that the user's code within an object names, and the classes of its parts."""
+    names: set[str] = set()
+    for part in _parts(thing):
+        names.update(part.value.co_names if isinstance(part.value, types.CodeType) else [type(part.value).__name__])
+    return names
 
 
-class _Walk:
-    def __init__(self, reads_files: bool, reads_arrays: bool = True) -> None:
-        self.reads_arrays = reads_arrays
-        self.files_left, self.bytes_left = _MOST_FILES if reads_files else 0, _FILE_BYTES
-        self.contents: list[str] = []
-        self.notes: tuple[list[Any], list[Any]] = [], []  # for `attributes`, and for `rest`
-        self.names: set[str] = set()
-        self.seen: dict[int, Any] = {}  # it keeps the objects, so that no other gets their ids
+def texts_in(thing: Any) -> set[str]:
+    """Return the texts that an object holds, and those in the user's code within it."""
+    found = (part.value for part in _parts(thing))
+    values = (each for value in found for each in (value.co_consts if isinstance(value, types.CodeType) else [value]))
+    return {os.fsdecode(value) for value in values if isinstance(value, (str, os.PathLike))}
 
-    def visit(self, thing: Any, name: str, is_attribute: bool, depth: int) -> None:
-        notes = self.notes[not is_attribute]
-        if isinstance(thing, (str, os.PathLike)) and self._note_files([thing]):
-            self.contents.append(digest(os.fspath(thing)))
-        elif thing is None or isinstance(thing, (numbers.Number, np.generic, str, bytes, range, os.PathLike)):
-            notes.append((name, thing))
-        elif id(thing) not in self.seen and depth < _DEPTH and len(self.seen) < _MOST_OBJECTS:
-            self.seen[id(thing)] = thing
-            if (array := _as_array(thing)) is None:
-                is_attribute &= not isinstance(thing, (types.FunctionType, types.GeneratorType, type))
-                for key, part in self._parts(thing):
-                    self.visit(part, key, is_attribute, depth + 1)
-            elif array.size <= 1:
-                notes.append((name, array.tolist()))
-            elif self.reads_arrays:
-                self.contents.append(_unordered_digest(array))
-                if array.dtype.kind in "OSU":
-                    self._note_files(sorted(map(os.fsdecode, filter(_is_text, array.flat))))
 
-    def _parts(self, thing: Any) -> Iterator[tuple[str, Any]]:
-        if isinstance(thing, dict):
-            yield from ((key if isinstance(key, str) else "", value) for key, value in list(thing.items()))
-        elif isinstance(thing, (list, tuple)):
-            yield from zip(itertools.repeat(""), thing)
-        elif isinstance(thing, types.MethodType):
-            yield from (("self", thing.__self__), ("", thing.__func__))
-        elif isinstance(thing, functools.partial):
-            yield from (("", thing.func), ("", thing.args), ("", thing.keywords))
-        elif isinstance(thing, types.FunctionType):
-            yield from (("", thing.__qualname__), ("", thing.__defaults__), ("", thing.__kwdefaults__))
-            for name, cell in zip(thing.__code__.co_freevars, thing.__closure__ or ()):
-                with contextlib.suppress(ValueError):  # the variable has no value yet
-                    yield name, cell.cell_contents
-            yield from self._code(thing.__code__, thing.__globals__)
-        elif isinstance(thing, types.GeneratorType) and (frame := thing.gi_frame):
-            yield from dict(frame.f_locals).items()
-            yield from self._code(frame.f_code, frame.f_globals)
-        elif isinstance(thing, type):
-            yield "", thing.__qualname__
-            own = (vars(base).items() for base in thing.__mro__ if not _is_of_library(base))
-            members = (pair for pair in itertools.chain(*own) if pair[0] not in ("__doc__", "__firstlineno__"))
-            yield from ((name, getattr(member, "__func__", member)) for name, member in members)
-        elif isinstance(thing, property):
-            yield "", thing.fget
-        elif _is_followed(type(thing)):
-            is_of_tensorflow = type(thing).__module__.startswith("tensorflow")  # it may have drawn its seeds itself
-            attributes = list(getattr(thing, "__dict__", {}).items())
-            yield from ((name, value) for name, value in attributes if not (is_of_tensorflow and "seed" in name))
-            yield "", type(thing)
+def changeable_values(thing: Any, changer: Any) -> dict[str, str]:
+    """Return comparable forms of an object's scalars, and of the arrays that another one reaches too, by their paths.
 
-    def _code(self, code: types.CodeType, variables: dict[str, Any]) -> Iterator[tuple[str, Any]]:
-        """Note the user's code, and yield the globals that it names."""
-        if code.co_filename.startswith(_LIBRARIES):
-            return
-        constants = [c for c in code.co_consts if not isinstance(c, (types.CodeType, frozenset))]
-        self.notes[1].append((code.co_code, code.co_names, constants))
-        self.names.update(code.co_names)
-        yield from ((name, variables[name]) for name in code.co_names if name in variables)
-        for inner in code.co_consts:
-            if isinstance(inner, types.CodeType):
-                yield from self._code(inner, variables)
+    The order of an array's rows does not count.
+    """
+    reached = {id(part.value): part.value for part in _parts(changer)}
+    values = {}
+    for path, value, *_ in _parts(thing):
+        if is_scalar(value):
+            values[path] = digest(value)
+        elif id(value) in reached and _is_array(value):
+            array = _as_array(value)
+            values[path] = _Rows(array).unordered if array.size > 1 else digest(array)
+    return values
 
-    def _note_files(self, texts: Iterable[Any]) -> bool:
-        """Note the files that some texts name, up to the first that names none. Report whether there are any."""
-        if not self.files_left:
-            return False
-        paths = list(itertools.takewhile(_is_path, itertools.islice(texts, self.files_left)))
-        files = list(itertools.islice(itertools.chain.from_iterable(map(_files, paths)), self.files_left))
-        self.files_left = max(1, self.files_left - len(files))
-        for file in filter(os.path.isfile, files):
-            with contextlib.suppress(OSError):  # the source reports a file that it needs and cannot read
-                size = os.path.getsize(file)
-                is_read = 0 < size <= self.bytes_left
-                self.bytes_left -= size if is_read else 0
-                self.notes[1].append((file, hashlib.sha256(Path(file).read_bytes()).digest() if is_read else size))
-        return bool(paths)
+
+# The parts of an object
+
+
+def _parts(thing: Any) -> Iterator[Part]:
+    return Walk(_is_followed, _is_omitted).parts(Part("", thing))
+
+
+def _described(thing: Any) -> Iterator[tuple[str, Any, Any]]:
+    """Yield the path and the value of each part, and its array if it has one. A repeated part has its first path."""
+    for path, value, _, first_path in _parts(thing):
+        if first_path is None:
+            yield path, value, _as_array(value) if _is_array(value) else None
+        elif not isinstance(value, (type, types.FunctionType)):
+            yield path, _Repeated(first_path), None
+
+
+class _Repeated(NamedTuple):
+    first_path: str
+
+
+def _setting(value: Any) -> str | None:
+    if isinstance(value, (type, types.FunctionType)):
+        return value.__qualname__
+    if isinstance(value, (types.BuiltinFunctionType, np.ufunc)):
+        return value.__name__
+    return ascii(value) if is_scalar(value) or isinstance(value, _Repeated) else None
+
+
+def _instructions(code: types.CodeType) -> Any:
+    """The order of a set differs between processes, and a walk visits the nested code itself."""
+    constants = (constant for constant in code.co_consts if not isinstance(constant, types.CodeType))
+    return code.co_code, code.co_names, [sorted(map(ascii, c)) if isinstance(c, frozenset) else c for c in constants]
+
+
+def _is_followed(thing: Any) -> bool:
+    if _is_array(thing):
+        return False
+    modules = [str(base.__module__) for base in type(thing).__mro__]
+    if any(module in _MODEL_MODULES for module in modules):
+        return False
+    is_data = any(module.startswith(_DATA_MODULES) or module.endswith("dataset_adapter") for module in modules)
+    return is_data or isinstance(thing, STRUCTURES) or not is_of_library(type(thing))
+
+
+def _is_omitted(owner: Any, name: str) -> bool:
+    """TensorFlow may have drawn its seeds itself, and each fit gives a callback its model and its parameters."""
+    if name in ("params", "_model"):
+        return any(base.__module__.startswith("keras.src.callbacks") for base in type(owner).__mro__)
+    return "seed" in name and type(owner).__module__.startswith("tensorflow")
+
+
+# Arrays
+
+
+def _is_array(thing: Any) -> bool:
+    """Report whether an object is an array, a frame, a tensor, or a list of scalars or of records."""
+    library, name = str(type(thing).__module__).partition(".")[0], type(thing).__name__
+    if isinstance(thing, (list, set, frozenset)):
+        is_setting = len(thing) <= _LONGEST_SETTING and all(isinstance(item, numbers.Number) for item in thing)
+        return not is_setting and all(map(_is_row, thing))
+    if name == "EagerTensor":
+        return thing.dtype.name not in ("variant", "resource")
+    if name == "ArrayImpl":
+        return isinstance(thing.dtype, np.dtype) and not thing.is_deleted()
+    is_frame = library == "pandas" and hasattr(thing, "to_numpy")
+    return isinstance(thing, np.ndarray) or is_frame or (library, name) in (("h5py", "Dataset"), ("torch", "Tensor"))
+
+
+def _as_array(thing: Any) -> Any:
+    if place := _place_in_file(thing):  # it may exceed the memory
+        return np.array([place], object)
+    if isinstance(thing, (list, set, frozenset)):
+        return np.fromiter(thing if isinstance(thing, list) else sorted(thing, key=ascii), object, len(thing))
+    if hasattr(thing, "detach"):
+        return thing.detach().cpu().double().numpy()
+    return np.asarray(thing.to_numpy() if hasattr(thing, "to_numpy") else thing)
+
+
+def _place_in_file(array: Any) -> list[str]:
+    """Return the file of an array that is on disk, and a description of its place. Otherwise return nothing."""
+    if type(array).__module__.startswith("h5py"):
+        return [array.file.filename, f"{array.name} {array.shape}"]
+    if not isinstance(array, np.memmap) or not array.filename or array.mode == "c":
+        return []
+    whole = array
+    while isinstance(whole.base, np.memmap):  # a slice has the `offset` of the whole array
+        whole = whole.base
+    offset = whole.offset + array.ctypes.data - whole.ctypes.data
+    return [os.fspath(array.filename), f"{offset} {array.strides} {array.shape} {array.dtype}"]
 
 
 def _is_text(value: Any) -> bool:
@@ -169,76 +214,55 @@ def _is_text(value: Any) -> bool:
 
 def _is_row(value: Any) -> bool:
     """Report whether a value is a scalar, or a record of scalars such as a file name with its label."""
-    fields = value.values() if isinstance(value, dict) else value if isinstance(value, (list, tuple)) else [value]
-    return all(_is_text(field) or isinstance(field, numbers.Number) for field in fields)
+    return all(_is_text(field) or isinstance(field, numbers.Number) for field in _fields(value))
 
 
-def _is_path(text: Any) -> bool:
-    """A separator such as "/" or "." is not taken for a directory."""
-    return bool(os.fsdecode(text).strip("./\\")) and os.path.exists(text)
-
-
-def _files(path: Any) -> Iterator[str]:
-    yield os.fsdecode(path)
-    for directory, subdirectories, names in os.walk(os.fsdecode(path)):
-        subdirectories.sort()
-        yield from (os.path.join(directory, name) for name in sorted(names))
-
-
-def _is_of_library(kind: type) -> bool:
-    if kind.__module__ == "__main__":
-        return False
-    module = sys.modules.get(kind.__module__)
-    file = getattr(module, "__file__", None)
-    return file.startswith(_LIBRARIES) if file else module is not None
-
-
-def _is_followed(kind: type) -> bool:
-    modules = [base.__module__ for base in kind.__mro__]
-    if any(module in _MODEL_MODULES for module in modules):
-        return False
-    is_data = any(module.startswith(_DATA_MODULES) or module.endswith("dataset_adapter") for module in modules)
-    return is_data or not _is_of_library(kind)
-
-
-def _as_array(thing: Any) -> Any:
-    """Return the values of an array, a frame, a tensor or a list of scalars or records, and otherwise None."""
-    library = type(thing).__module__.partition(".")[0]
-    if isinstance(thing, np.memmap) or library == "h5py" and hasattr(thing, "shape"):  # it may exceed the memory
-        file = thing.filename if isinstance(thing, np.memmap) else thing.file.filename
-        return np.array([str(file), getattr(thing, "name", ""), str(thing.shape)], object)
-    if isinstance(thing, np.ndarray):
-        return np.asarray(thing)
-    if isinstance(thing, (list, set, frozenset)) and thing:
-        return np.fromiter(thing, object, len(thing)) if all(map(_is_row, thing)) else None
-    if library == "pandas" and hasattr(thing, "to_numpy"):
-        return thing.to_numpy()
-    is_eager = type(thing).__name__ == "EagerTensor" and thing.dtype.name not in ("variant", "resource")
-    if is_eager or type(thing).__name__ == "ArrayImpl" and isinstance(thing.dtype, np.dtype) and not thing.is_deleted():
-        return np.asarray(thing)
-    if library == "torch" and type(thing).__name__ == "Tensor":
-        return thing.detach().cpu().double().numpy()
-    return None
+def _fields(row: Any) -> Iterable[Any]:
+    return row.values() if isinstance(row, dict) else row if isinstance(row, (list, tuple)) else [row]
 
 
 def _chunks(array: Any) -> list[Any]:
     return list(np.array_split(array, min(len(array), 1 + array.nbytes // _CHUNK_BYTES) or 1))
 
 
-def _unordered_digest(array: Any) -> str:
-    """Return a hash that is the same for any order of an array's rows, since a dataset may shuffle those."""
-    if array.dtype.hasobject:
-        rows = array.reshape(len(array), -1).tolist()
-        return digest(sorted(ascii([_plain(value) for value in row]) for row in rows))
-    random, total = np.random.RandomState(0), 0
-    factors = np.frombuffer(random.bytes(8 * -(-array[:1].nbytes // 4)), "<u8") | np.uint64(1)
+class _Rows:
+    """The hashes of an array's rows. A dataset may shuffle those, or an array of their indices."""
+
+    def __init__(self, array: Any) -> None:
+        self.hashes = _hashes_of_objects(array) if array.dtype.hasobject else _hashes_of_numbers(array)
+        self.unordered = digest(str(array.dtype), array.shape, np.sort(self.hashes))
+        is_integer = array.ndim == 1 and isinstance(array[0], numbers.Integral)
+        self.are_indices = is_integer and len(np.unique(self.hashes)) == len(array)
+
+
+def _samples(arrays: dict[str, _Rows]) -> str:
+    """Return a hash that is the same only if the arrays of one length were shuffled together, as labels must be."""
+    joined: dict[int, Any] = collections.defaultdict(lambda: np.uint64(0))
+    for rows in arrays.values():
+        if not rows.are_indices:
+            joined[len(rows.hashes)] = _mixed(joined[len(rows.hashes)] + rows.hashes)
+    return digest([(path, rows.unordered) for path, rows in arrays.items()], *map(np.sort, joined.values()))
+
+
+def _hashes_of_objects(array: Any) -> Any:
+    rows = (ascii([_plain(value) for value in row]).encode() for row in array.reshape(len(array), -1).tolist())
+    return np.frombuffer(b"".join(hashlib.blake2b(row, digest_size=8).digest() for row in rows), "<u8")
+
+
+def _hashes_of_numbers(array: Any) -> Any:
+    factors = np.frombuffer(np.random.RandomState(0).bytes(8 * -(-array[:1].nbytes // 4)), "<u8") | np.uint64(1)
+    sums = []
     for chunk in _chunks(array):
         rows = np.ascontiguousarray(chunk).reshape(len(chunk), -1).view(np.uint8)
         words = np.pad(rows, [(0, 0), (0, -rows.shape[1] % 4)]).view("<u4")
-        sums = words.astype(np.uint64) @ factors  # modulo 2**64
-        mixed = (sums ^ sums >> np.uint64(29)) * factors[0]  # so that values which change their rows do not cancel
-        total += int((mixed ^ mixed >> np.uint64(32)).sum())
-    return digest(str(array.dtype), array.shape, total % 2**64)
+        sums.append(words.astype(np.uint64) @ factors)  # modulo 2**64
+    return np.concatenate(sums)
+
+
+def _mixed(hashes: Any) -> Any:
+    """Return a function of each hash that is not linear, so that sums of them do not cancel."""
+    hashes = (hashes ^ hashes >> np.uint64(29)) * np.uint64(0x9E3779B97F4A7C15)
+    return hashes ^ hashes >> np.uint64(32)
 
 
 def _plain(value: Any) -> Any:
@@ -246,3 +270,62 @@ def _plain(value: Any) -> Any:
     if isinstance(value, np.ndarray):
         return digest(value)
     return value if _is_text(value) or isinstance(value, (numbers.Number, list, tuple, dict)) else type(value).__name__
+
+
+# Files
+
+
+def _texts(value: Any, array: Any) -> list[str]:
+    """Return the texts of a part that may name files. In a table, its first row shows which columns have such."""
+    if array is None or not array.size or array.dtype.kind not in "OSU":
+        return [os.fsdecode(value)] if isinstance(value, (str, os.PathLike)) else []
+    rows = np.atleast_1d(array)
+    rows = rows.reshape(len(rows), -1)
+
+    def fields(row: Any) -> list[Any]:
+        return [field for cell in row for field in _fields(cell)]
+
+    columns = [index for index, field in enumerate(fields(rows[0])) if _is_text(field) and _is_path(field)]
+    cells = (row[index] for row in map(fields, rows if columns else ()) for index in columns if index < len(row))
+    return sorted(map(os.fsdecode, filter(_is_text, cells)))
+
+
+def _is_path(text: Any) -> bool:
+    """A separator such as "/" or "." is not taken for a directory."""
+    return bool(os.fsdecode(text).strip("./\\")) and os.path.exists(text)
+
+
+def files_at(path: str, excluded: Path | None) -> Iterator[str]:
+    """Yield the file that a text names, or all files within that directory. None is within `excluded`."""
+    if not _is_path(path):
+        return
+    if os.path.isfile(path):
+        yield path
+    for directory, subdirectories, names in os.walk(path):
+        if excluded and Path(directory).resolve().is_relative_to(excluded):
+            subdirectories.clear()
+            continue
+        subdirectories.sort()
+        yield from filter(os.path.isfile, (os.path.join(directory, name) for name in sorted(names)))
+
+
+class Files:
+    """Hashes the files of one fingerprint, within limits on the work. `excluded` is the directory of the runs."""
+
+    def __init__(self, excluded: Path | None) -> None:
+        self.excluded, self.files_left, self.bytes_left = excluded, _MOST_FILES, _FILE_BYTES
+
+    def digest(self, texts: list[str]) -> str:
+        """Return a hash of the files that some texts name, or an empty text if there are none."""
+        named = (file for text in texts[: self.files_left] for file in files_at(text, self.excluded))
+        notes, allowed = [], min(self.bytes_left, _PART_BYTES)
+        for file in itertools.islice(named, self.files_left):
+            with contextlib.suppress(OSError):  # the source reports a file that it needs and cannot read
+                status = os.stat(file)
+                if 0 < status.st_size <= allowed:
+                    notes.append((file, hashlib.sha256(Path(file).read_bytes()).hexdigest()))
+                    allowed, self.bytes_left = allowed - status.st_size, self.bytes_left - status.st_size
+                else:
+                    notes.append((file, f"{status.st_size} {status.st_size and status.st_mtime_ns}"))
+        self.files_left = max(1, self.files_left - len(notes))
+        return digest(notes) if notes else ""

@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import signal
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ from common import assert_same_training, fit, flat, floats, hash_of, regression,
 from dlnode._data import _blocks
 from dlnode._run._states import States
 from dlnode.keras import TranslationError, _training
+from dlnode.keras._callbacks._follow import Follower
 from keras import callbacks, layers
 
 
@@ -355,3 +357,75 @@ def test_a_backup_of_keras_is_continued(last: int, tmp_path: Path) -> None:
 
     assert_same_training(program)
     assert not list(tmp_path.glob("got"))
+
+
+def test_a_stop_does_not_hide_a_changed_rate() -> None:
+    def find_rate(batch: int, logs: Any) -> None:
+        model.optimizer.learning_rate = 0.01 * (batch + 1)
+        model.stop_training = batch == 1
+
+    model, x, y = regression()
+    with pytest.raises(RuntimeError, match="has changed the learning rate for a batch"):
+        fit(model, x, y, batch_size=4, callbacks=[callbacks.LambdaCallback(on_train_batch_end=find_rate)])
+
+
+@pytest.mark.parametrize(
+    ("hook", "flag"),
+    [
+        ("on_test_batch_end", "stop_training"),
+        ("on_test_batch_end", "stop_evaluating"),
+        ("on_test_begin", "stop_evaluating"),
+    ],
+)
+def test_a_stop_within_a_validation_takes_effect(hook: str, flag: str) -> None:
+    def program() -> Any:
+        model, x, y = regression()
+        stop = callbacks.LambdaCallback(**{hook: lambda *_, **__: setattr(model, flag, True)})
+        return model, {"x": x, "y": y, "batch_size": 8, "validation_data": (x, -y), "callbacks": [stop]}
+
+    assert_same_training(program)
+
+
+@pytest.mark.parametrize("is_fed", [False, True])
+def test_a_stop_survives_ctrl_c_while_its_step_is_recomputed(is_fed: bool, tmp_path: Path, monkeypatch: Any) -> None:
+    def train(**where: Any) -> Any:
+        model, x, y = regression()
+        data = {"x": endless(), "steps_per_epoch": 10} if is_fed else {"x": x, "y": y, "batch_size": 4}
+        history = fit(model, **data, epochs=3, callbacks=[Stop("batch")], **where)
+        return hash_of(history), history.history, flat(model.weights).tolist()
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(States, "after", lambda *_: signal.raise_signal(signal.SIGINT))
+        train(dir=tmp_path)
+    monkeypatch.setattr(Follower, "_follow", None)  # the nodes may have saved any later step
+    resumed = train(dir=tmp_path)
+    monkeypatch.undo()
+    assert resumed == train(dir=tmp_path / "whole")
+
+
+def test_no_callback_reads_an_outdated_variable_of_a_metric(tmp_path: Path) -> None:
+    def read(epoch: int, logs: Any) -> None:
+        model.save(tmp_path / "model.keras")
+        seen.append(epoch)
+        flat([getattr(model.metrics[0], name)])
+
+    (model, x, y), name, seen = regression(), "total", []
+    with pytest.raises(RuntimeError, match="uses a variable of a metric"):
+        fit(model, x, y, callbacks=[callbacks.LambdaCallback(on_epoch_end=read)])
+    assert seen == [0]
+
+
+@pytest.mark.traced
+def test_an_eager_step_follows_a_value_that_a_callback_holds() -> None:
+    class Annealer(callbacks.Callback):  # type: ignore[misc]
+        beta = 1.0
+
+        def on_epoch_end(self, epoch: int, logs: Any = None) -> None:
+            self.beta += 1
+
+    def program() -> Any:
+        annealer = Annealer()
+        model = stack((3,), layers.Dense(1), loss=lambda y, guess: annealer.beta * (y - guess) ** 2, run_eagerly=True)
+        return model, {"x": floats(8, 3), "y": floats(8, 1), "callbacks": [annealer]}
+
+    assert_same_training(program)

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
+import types
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +15,9 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import fit, flat, floats, hash_of, regression, stack
-from dlnode._fingerprint import fingerprint
+from dlnode._fingerprint import Files, fingerprint
+from dlnode._run import _workspace
+from dlnode.keras._runs._identity import _chosen_state
 from keras import callbacks, layers
 
 
@@ -49,11 +54,116 @@ def test_other_fed_data_begins_another_run(noise: float, tmp_path: Path, capsys:
     model, x, y = regression()
     interrupt(model, Batches(x, y, noise), dir=tmp_path)
     corrected = np.concatenate([y[:-1], -y[-1:]])  # in its last batch
-    for other in Batches(x, corrected, noise), Batches(x, y, noise, sign=-1):
-        fit(regression()[0], other, epochs=9, dir=tmp_path)
-        assert "fit-1 began with other data in x" in capsys.readouterr().err
+    fit(regression()[0], Batches(x, corrected, noise), epochs=9, dir=tmp_path)
+    assert "fit-1 began with other data in x" in capsys.readouterr().err
+    for doubtful in Batches(x, y, noise, sign=-1), Batches(x, y[::-1], noise), Batches(x, y, noise, sign=2):
+        with pytest.raises(dlnode.keras.TranslationError, match="same_data=True"):
+            fit(regression()[0], doubtful, epochs=9, dir=tmp_path)
     fit(regression()[0], Batches(x, y, noise), epochs=9, dir=tmp_path)
-    assert count_runs(tmp_path) == 3
+    assert count_runs(tmp_path) == 2
+
+
+def test_a_finished_fit_is_not_taken_for_another_first_batch(tmp_path: Path) -> None:
+    def batches() -> Iterator[Any]:
+        yield x, y * next(hidden)
+
+    (_, x, y), hidden = regression(), iter([1, 2, 3])
+    more = {}, {}, {"same_data": True}
+    assert len({hash_of(fit(regression()[0], batches(), dir=tmp_path, **each)) for each in more}) == 3
+
+
+def test_other_settings_resume_a_run_only_if_they_give_its_batches(tmp_path: Path) -> None:
+    def batches(fold: int, fails: bool) -> Iterator[Any]:
+        for index in range(30):
+            if fails and index == 15:
+                raise KeyError
+            yield x, y * (fold if index > 9 else 1)
+
+    def train(*settings: Any, **where: Any) -> str:
+        return hash_of(fit(regression()[0], batches(*settings), steps_per_epoch=6, epochs=4, **where))
+
+    _, x, y = regression()
+    with pytest.raises(KeyError):
+        train(3, True, dir=tmp_path)
+    with pytest.raises(dlnode.keras.TranslationError, match="does not give the batches of that run"):
+        train(4, True, dir=tmp_path)
+    assert train(3, False, dir=tmp_path) == train(3, False)
+    assert count_runs(tmp_path) == 1
+
+
+def test_an_output_directory_that_a_source_names_does_not_change_it(tmp_path: Path) -> None:
+    def data() -> Batches:
+        batches = Batches(*regression()[1:], noise=0.1)
+        batches.out_dir = str(tmp_path / "out")
+        return batches
+
+    interrupt(regression()[0], data(), dir=tmp_path / "out/runs")
+    (tmp_path / "out/log.txt").write_text("epoch 1")
+    fit(regression()[0], data(), epochs=9, dir=tmp_path / "out/runs")
+    assert count_runs(tmp_path / "out/runs") == 1
+
+
+@pytest.mark.parametrize("follows_epoch", [False, True])
+def test_a_resumed_fit_needs_what_hooks_have_changed_in_fed_data(follows_epoch: bool, tmp_path: Path) -> None:
+    def train(last: int) -> None:
+        def begin(epoch: int, logs: Any) -> None:
+            data.sign = epoch + 1 if follows_epoch else data.sign + 1
+
+        model, x, y = regression()
+        data = Batches(x, y)
+        hooks = callbacks.LambdaCallback(on_epoch_begin=begin, on_epoch_end=lambda epoch, logs: 1 / (last - epoch))
+        fit(model, data, epochs=4, callbacks=[hooks], dir=tmp_path)
+
+    with pytest.raises(ZeroDivisionError):
+        train(2)
+    with contextlib.nullcontext() if follows_epoch else pytest.raises(RuntimeError, match="changed x.sign"):
+        train(9)
+
+
+def test_each_fit_of_an_unseeded_script_resumes_with_its_own_file(tmp_path: Path, monkeypatch: Any) -> None:
+    def script(last: int) -> list[Any]:
+        keras.backend.clear_session(free_memory=False)  # it forgets the seed
+        monkeypatch.setattr(_workspace, "_completed", [])
+        model, path = stack((3,), layers.Dense(1)), tmp_path / "last.weights.h5"
+        saver = callbacks.ModelCheckpoint(path, save_weights_only=True)
+        fit(model, x, y, epochs=2, callbacks=[saver], dir=tmp_path / "runs")
+        firsts.append((flat(model.weights).tolist(), path.read_bytes()))
+        look = callbacks.LambdaCallback(on_train_begin=lambda logs: seen.append(path.read_bytes()))
+        failing = callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: 1 / (last - epoch))
+        return fit(model, x, y, epochs=4, callbacks=[saver, look, failing], dir=tmp_path / "runs").epoch
+
+    (_, x, y), firsts, seen = regression(), [], []
+    with pytest.raises(ZeroDivisionError):
+        script(1)
+    left = (tmp_path / "last.weights.h5").read_bytes()
+    assert script(9) == [0, 1, 2, 3]
+    assert firsts[0] == firsts[1]
+    assert seen[1] == left != firsts[0][1]
+    assert count_runs(tmp_path / "runs") == 2
+
+
+def test_a_finished_fit_is_trained_again_if_the_work_of_its_callbacks_is_gone(tmp_path: Path, capsys: Any) -> None:
+    def train(sign: int, callback: Any) -> str:
+        model, x, y = regression()
+        fit(model, x, sign * y, callbacks=[callback], dir=tmp_path / "runs")
+        return capsys.readouterr().err
+
+    def recorder() -> Any:
+        losses: list[float] = []
+        return callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: losses.append(logs["loss"]))
+
+    said = [train(sign, callbacks.ModelCheckpoint(tmp_path / "best.keras")) for sign in (1, 1, -1, 1)]
+    assert "has finished this fit" in said[1]
+    assert "best.keras has changed" in said[3]
+    assert "keeps results in memory" in [train(2, recorder()) for _ in range(2)][1]
+
+
+def test_a_mended_last_hook_is_called(tmp_path: Path) -> None:
+    with pytest.raises(TypeError):
+        fit(*regression(), callbacks=[Scale(None)], dir=tmp_path)
+    model, x, y = regression()
+    fit(model, x, y, callbacks=[Scale(0)], dir=tmp_path)
+    assert not flat(model.weights).any()
 
 
 def test_the_objects_that_an_exception_has_left_resume_their_run(tmp_path: Path) -> None:
@@ -145,13 +255,65 @@ def test_a_fingerprint_has_the_arrays_and_the_files_of_a_source(tmp_path: Path) 
         yield from path.read_text().split()
 
     x, path = floats(9, 2), tmp_path / "labels"
-    assert fingerprint(dataset(x)) == fingerprint(dataset(x[::-1]))
+    assert replace(fingerprint(dataset(x)), order="") == replace(fingerprint(dataset(x[::-1])), order="")
     assert fingerprint(dataset(x)).contents != fingerprint(dataset(np.stack([x[:, 0], x[::-1, 1]], 1))).contents
     records = [("a.png", 0), ("b.png", 1)]
-    assert fingerprint(records) == fingerprint(records[::-1]) != fingerprint([("a.png", 1), ("b.png", 0)])
+    assert fingerprint(records).samples == fingerprint(records[::-1]).samples
+    assert fingerprint(records).contents != fingerprint([("a.png", 1), ("b.png", 0)]).contents
     path.write_text("0 1")
-    before = fingerprint(lines())
-    assert before.contents
-    assert before == fingerprint(lines())
+    before = fingerprint(lines(), Files(None))
+    assert before.files
+    assert before == fingerprint(lines(), Files(None))
     path.write_text("1 0")
-    assert before != fingerprint(lines())
+    assert before != fingerprint(lines(), Files(None))
+
+
+def test_a_fingerprint_tells_sources_and_callbacks_apart(tmp_path: Path) -> None:
+    def reading(target: str) -> Any:
+        config = types.ModuleType("config")
+        config.__file__, config.TARGET = str(tmp_path / "config.py"), target
+        return lambda: config.TARGET
+
+    a, b = floats(8, 2), floats(8, 2)
+    np.save(tmp_path / "a.npy", a)
+    mapped = np.load(tmp_path / "a.npy", mmap_mode="r")
+    pairs = [
+        (mapped[:4], mapped[4:]),
+        ((a, b), (b, a)),
+        ((a, b, a), (a, b, b)),
+        ({1: 0.1}, {2: 0.1}),
+        ([0.1, 0.2], [0.2, 0.1]),
+        (lambda epoch: epoch in {1, 2}, lambda epoch: epoch in {1, 3}),
+        (reading("price"), reading("age")),
+    ]
+    assert [index for index, (one, other) in enumerate(pairs) if fingerprint(one) == fingerprint(other)] == []
+    assert fingerprint((a, b)).samples == fingerprint((a[::-1], b[::-1])).samples != fingerprint((a, b[::-1])).samples
+
+
+def test_loaded_weights_show_in_each_kind_of_kernel() -> None:
+    def new_model() -> Any:
+        x = keras.Input((4, 2))
+        y = layers.SimpleRNN(2, return_sequences=True)(layers.SeparableConv1D(2, 1)(layers.DepthwiseConv1D(1)(x)))
+        model = keras.Model(x, layers.MultiHeadAttention(2, 2)(y, y))
+        model.compile("sgd", "mse")
+        return model
+
+    model = new_model()
+    states = [_chosen_state(model)]
+    assert states == [_chosen_state(new_model())]
+    for weight in model.weights:
+        weight.assign(floats(*weight.shape))
+        states.append(_chosen_state(model))
+    assert len(set(states)) == len(states)
+
+
+def test_load_takes_a_model_without_call_and_builds_its_optimizers(tmp_path: Path, monkeypatch: Any) -> None:
+    model, x, y = regression()
+    fit(model, x, y, dir=tmp_path)
+    other = regression(seed=2)[0]
+    monkeypatch.setattr(type(other), "built", property(lambda self: False), raising=False)
+    other.second, places = keras.optimizers.Adam(), tmp_path / "fit-1/variables.json"
+    places.write_text(places.read_text().replace('"optimizer"', '"second"'))
+    dlnode.keras.load(other, tmp_path)
+    assert np.array_equal(flat(other.weights), flat(model.weights))
+    assert np.array_equal(flat(other.second.variables[2:]), flat(model.optimizer.variables[2:]))

@@ -84,6 +84,17 @@ def test_an_own_fit_runs_with_its_own_arguments() -> None:
     assert got.history == {key: pytest.approx(values, rel=1e-4) for key, values in wanted.history.items()}
 
 
+def test_a_validation_in_python_does_not_preprocess_again() -> None:
+    def program() -> Any:
+        model, x, y = of_class(Task), 9 * floats(16, 3), floats(16, 1)
+        stop = keras.callbacks.LambdaCallback(on_batch_end=lambda _, logs: setattr(model, "stop_training", True))
+        return model, {"x": x, "y": y, "scale": 9, "batch_size": 4, "validation_data": (x, y), "callbacks": [stop]}
+
+    (model, arguments), (peer, same) = program(), program()
+    wanted = peer.fit(**same, shuffle=False, verbose=0).history["val_loss"]
+    assert fit(model, **arguments, shuffle=False).history["val_loss"] == pytest.approx(wanted, rel=1e-4)
+
+
 def test_an_own_fit_that_never_reaches_keras_is_named() -> None:
     with pytest.warns(RuntimeWarning, match="dlnode has trained nothing"):
         dlnode.keras.fit(of_class(type("Loop", (keras.Sequential,), {"fit": lambda self: None})))

@@ -81,7 +81,7 @@ def test_after_ctrl_c_the_model_has_the_saved_weights_and_the_run_resumes(cache,
     fit(regression()[0], x, -y, epochs=12, dir=moved)
     assert "other data began fit-1" in capsys.readouterr().err
     resumed = fit(model, x, y, epochs=12, dir=moved)
-    assert "initial weights are ignored" in capsys.readouterr().err
+    assert "its saved weights replace those of the model" in capsys.readouterr().err
     assert (hash_of(resumed), resumed.history) == (hash_of(wanted), wanted.history)
 
 

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, regression, stack, tokens
-from dlnode.keras import DifferenceWarning
+from dlnode.keras import DifferenceWarning, TranslationError
 from keras import layers
 
 pytestmark = pytest.mark.skipif(keras.backend.backend() != "tensorflow", reason="JAX is the reference")
@@ -25,7 +25,7 @@ def test_freezing_without_compile(first):
     model, x, y = regression()
     first(model, x, y, verbose=0)
     model.layers[0].trainable = False
-    with pytest.warns(DifferenceWarning, match="Call compile"):
+    with pytest.raises(TranslationError, match="Call compile"):
         fit(model, x, y)
     model.compile(model.optimizer, "mse")
     assert_silent(model, x, y)

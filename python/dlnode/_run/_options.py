@@ -23,7 +23,7 @@ class Options:
         image: For those pods, a container image with this release of dlnode.
         flags: Further flags of `dlnode train`, or with `nodes` of `dlnode launch`. Give files as `pathlib.Path`.
         dir: A directory that keeps the runs. The same call resumes its unfinished run, or takes its finished one.
-        same_data: Whether to take the fed data for that of a run in `dir`, even if dlnode cannot recognize it.
+        same_data: Whether to resume a run in `dir` even if dlnode cannot recognize the fed data as that of the run.
         machines: The number of machines for which the batch size and `sync` are planned. This changes the model.
             A traced step keeps its batch, and is divided into that many microbatches.
         link: The speed of the network between those machines, such as "10Gbit". The default is 1 Gbit/s.

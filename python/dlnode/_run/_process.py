@@ -25,13 +25,13 @@ INVALID_JOB = 2  # an exit code
 _IDLE_SECONDS = 0.05  # after which a caller that has had no work is asked again
 
 
-def _environment(client: str) -> dict[str, str]:
+def environment(client: str) -> dict[str, str]:
     return {**os.environ, "DLNODE_CLIENT": client}
 
 
 def query(directory: Path, *arguments: str, client: str = "python") -> Json:
     """Run a command in a directory, and return what it prints with --json."""
-    process = Child([*arguments, "--json"], directory, _environment(client))
+    process = Child([*arguments, "--json"], directory, environment(client))
     try:
         answer = process.output.readall()
         process.check()
@@ -94,7 +94,7 @@ class Training:
 
     def __init__(self, run: Path, placement: Placement, cache: Path | None = None, client: str = "python") -> None:
         arguments = [*placement.command(), f"--dir={run}", "--events", "--lifeline", "job.yaml"]
-        env = _environment(client)
+        env = environment(client)
         for name in env.keys() & {"PATH", "KUBECONFIG"}:  # the program has another working directory
             env[name] = os.pathsep.join(os.path.abspath(path) for path in env[name].split(os.pathsep) if path)
         if cache:

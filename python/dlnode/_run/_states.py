@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import io
 import json
-import os
 import shutil
 from pathlib import Path
 
@@ -17,7 +16,10 @@ from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._child import Child
 from dlnode._run._history import History
-from dlnode._run._workspace import link_or_copy
+from dlnode._run._process import environment
+from dlnode._run._workspace import link_or_copy, replace_file
+
+_CUT = "cut.json"
 
 
 class States:
@@ -32,6 +34,21 @@ class States:
         self.position = 0  # the step of the last answer
         self.child: Child | None = None
         self.answers: io.BufferedReader | None = None
+        self.cut: Json | None = None  # the report of a stop whose state has yet to become the run's result
+        if (path := self.directory / _CUT).exists():
+            stored = json.loads(path.read_bytes())
+            self.cut, self.base_step = stored["report"], stored["base_step"]
+            self.base = stored["base"] and run / stored["base"]
+
+    def keep_cut(self, report: Json) -> None:
+        """Store that a callback has stopped the run at a step. The base then stays until `forget_cut`."""
+        self.cut, base = report, self.base and self.base.relative_to(self.run).as_posix()
+        self.directory.mkdir(exist_ok=True)
+        replace_file(self.directory / _CUT, json.dumps({"report": report, "base": base, "base_step": self.base_step}))
+
+    def forget_cut(self) -> None:
+        self.cut = None
+        _remove(self.directory)
 
     def keep_epoch(self, state: Path) -> None:
         """Move the state at the end of an epoch here. It is the new base, unless the run has resumed after it."""
@@ -81,7 +98,7 @@ class States:
         _remove(output)
         if not self.child or not self.answers:
             arguments = "job", "states", "job.yaml", "checkpoints", str(output.relative_to(self.run))
-            self.child = Child(arguments, self.run, {**os.environ, "DLNODE_CLIENT": "python"})
+            self.child = Child(arguments, self.run, environment("python"))
             self.answers = io.BufferedReader(self.child.output)
         unsent = json.dumps(request).encode() + b"\n"
         with contextlib.suppress(BrokenPipeError):  # the program has ended, and its error says why
@@ -96,7 +113,8 @@ class States:
         if self.child:
             self.child.kill()
             self.child.close_output()
-        _remove(self.directory)
+        if not self.cut:
+            _remove(self.directory)
 
 
 def _remove(directory: Path) -> None:

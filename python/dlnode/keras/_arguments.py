@@ -73,10 +73,12 @@ class Request:
     epochs: Epochs
     callbacks: Callbacks
     class_weight: dict[int, float] | None
+    same_data: bool = False  # the argument of `fit`
+    must_repeat_data: bool = False  # whether only its batches can show that the fed data is that of a resumed run
 
     # That a traced step reads, apart from the weights of the model and the variables of its optimizer.
     other_variables: list[Any] = field(default_factory=list)
-    eager_steps: Callable[[], Any] | None = None  # traces them with the present Python state, if Keras would read that
+    eager_steps: Callable[[bool], Any] | None = None  # an `EagerSteps`, if Keras would run the step's Python code
 
     @property
     def data(self) -> list[Data]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from typing import Any
 
 import keras
@@ -10,12 +11,27 @@ from keras import optimizers
 
 from dlnode._refusals import require
 from dlnode.keras import _private
+from dlnode.keras._objects import runs_eagerly
+
+# For each call of `compile`, by its loss tracker, the ids of the variables that its first fit has trained.
+_trained: weakref.WeakKeyDictionary[Any, set[int]] = weakref.WeakKeyDictionary()
 
 
 def require_built_for(optimizer: Any, variables: list[Any]) -> None:
     built_for = _private.optimized_variables(optimizer) if optimizer.built else variables
     is_covered = set(map(id, built_for)) >= set(map(id, variables))
     require(is_covered, "layers were unfrozen; compile the model with a new optimizer")
+
+
+def require_compiled_after_freezing(model: Any) -> None:
+    """With TensorFlow, Keras keeps the graph of a step, and so the variables that it trains, until `compile`."""
+    if keras.backend.backend() != "tensorflow" or runs_eagerly(model):
+        return
+    trainable = set(map(id, model.trainable_variables))
+    compiled = set(map(id, _private.optimized_variables(model.optimizer))) if model.train_function else trainable
+    frozen = _trained.setdefault(_private.loss_tracker(model), compiled) - trainable
+    cause = "layers were frozen after training had begun, and with TensorFlow they would keep learning"
+    require(not frozen, f"{cause}. Call compile after changing `trainable`")
 
 
 def has_schedule(optimizer: Any) -> bool:

@@ -11,8 +11,10 @@ import functools
 import itertools
 import operator
 import random
+import re
 import sys
 import threading
+import traceback
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
@@ -132,6 +134,14 @@ def returning(layer: Any, results: list[Any]) -> Iterator[None]:
 def argument(layer: Any, name: str) -> Any:
     """Return an argument of a layer's constructor. The attention layers keep theirs in private attributes."""
     return getattr(layer, name) if hasattr(layer, name) else getattr(layer, f"_{name}")
+
+
+def draws_new_seed(layer: Any) -> bool:
+    """Report whether an EinsumDense draws its kernel with a seed that is not its initializer's."""
+    given, copy = getattr(layer, "kernel_initializer", None), getattr(layer, "_update_kernel_initializer", None)
+    if not copy or not isinstance(given, keras.initializers.VarianceScaling):
+        return False
+    return bool(copy([0], [1]).seed != given.seed)
 
 
 def has_own_state(layer: Any) -> bool:
@@ -356,6 +366,12 @@ def outside_traces() -> Iterator[None]:
             stack.callback(global_state.set_global_attribute, scope, global_state.get_global_attribute(scope))
             global_state.set_global_attribute(scope, None)
         yield
+
+
+def is_saving_or_looping() -> bool:
+    """Report whether the caller runs within Keras' code for saving, or within its loops over batches."""
+    modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(None))
+    return any(re.match(r"keras\.src\..*(export|saving|trainer$)", module) for module in modules)
 
 
 def restored_epoch(model: Any) -> int | None:

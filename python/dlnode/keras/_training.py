@@ -12,6 +12,7 @@ import os
 import shutil
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from pathlib import Path
 
 import keras
 
@@ -31,6 +32,7 @@ from dlnode.keras._data import _opening
 from dlnode.keras._data._sources import open_source
 from dlnode.keras._libraries import _strategy
 from dlnode.keras._runs import _legend
+from dlnode.keras._runs._effects import Effects
 from dlnode.keras._runs._identity import Identity
 from dlnode.keras._runs._jobs import Jobs
 
@@ -40,6 +42,7 @@ class Fit:
 
     choice: Choice  # for the present run
     identity: Identity
+    effects: Effects
 
     def __init__(self, request: Request, placement: Placement, sizing: Sizing, verbose: int) -> None:
         self.request, self.placement, self.sizing, self.verbose = request, placement, sizing, verbose
@@ -52,11 +55,10 @@ class Fit:
         """Whether no run has begun or was resumed yet."""
         return not self.first_run
 
-    def train(
-        self, directory: str | os.PathLike[str] | None, same_data: bool, refusals: Refusals
-    ) -> keras.callbacks.History:
+    def train(self, directory: str | os.PathLike[str] | None, refusals: Refusals) -> keras.callbacks.History:
         """Train to the end. `refusals` has the obstacles that the arguments have shown."""
-        self.identity = Identity(self.request, same_data)
+        resolved = None if directory is None else Path(directory).expanduser().resolve()
+        self.identity, self.effects = Identity(self.request, resolved), Effects(self.callbacks, resolved)
         with contextlib.ExitStack() as stack:
             stack.callback(_opening.close_all, self.request)
             may_resume_stored = has_runs_of_version(directory, 1)  # that version stored all data
@@ -66,6 +68,7 @@ class Fit:
             stack.enter_context(_strategy.on_one_device(self.request, refusals))
             workspace = functools.cache(lambda: stack.enter_context(Workspace(directory)))
             self.choice = choose(self.request, self.sizing, workspace, refusals)
+            _optimizer.require_compiled_after_freezing(self.model)
             self.identity.note_start()
             stack.enter_context(self._repeatable())
             while changes := self._train_run(workspace()):
@@ -74,6 +77,8 @@ class Fit:
                     break
                 with self._explaining(changes):
                     self._continue(changes, workspace)
+            if self.first_run and workspace().runs:
+                self.effects.record(self.first_run, workspace().runs[-1])
         return self.callbacks.history
 
     @contextlib.contextmanager
@@ -98,7 +103,7 @@ class Fit:
     def _train_run(self, workspace: Workspace) -> set[str]:
         """Begin or resume a run. Return the changes with which the fit continues, if it does."""
         choice = self.choice
-        jobs = Jobs(workspace, choice.data, self.sizing, self.identity, is_continuation=not self.is_first)
+        jobs = Jobs(workspace, choice.data, self.sizing, self.identity, self.effects, is_continuation=not self.is_first)
         newest = jobs.plan(choice.t)
         resumed = jobs.resume(newest)
         reading = self.request.training.reading
@@ -157,6 +162,7 @@ class Fit:
     def _continue(self, changes: set[str], workspace: Callable[[], Workspace]) -> None:
         """Choose the conversion for the rest of the fit, after callbacks have made some changes."""
         request, callbacks = self.request, self.callbacks
+        _optimizer.require_compiled_after_freezing(self.model)
         request.epochs = replace(request.epochs, numbers=range(self.hooks.begun, request.epochs.numbers.stop))
         if not self.is_first and self.verbose:
             say(f"callbacks have changed {_listed(changes)}, so a new run continues with epoch {self.hooks.begun + 1}")

@@ -80,11 +80,16 @@ class BatchLogs:
                     self.step = step
                     break
                 self.queue.popleft()
+                self._require_rate(rate)
                 self._move_to(step)
                 if self._end(log, "train") and self.model.stop_training:
                     self.hooks.is_stopped = True
                     raise Stopped({"epoch": epoch, "step": step, "train": log["values"], "learning_rate": rate})
-        if _changes.scalars(optimizer)[_changes.RATE] != rate:
+        self._require_rate(rate)
+
+    def _require_rate(self, rate: float | None) -> None:
+        """Raise an error if a hook has set another rate than the one with which the nodes have trained."""
+        if self.callbacks and rate is not None and _optimizer.current_rate(self.model.optimizer) != rate:
             raise self._error({_changes.RATE})
 
     def _move_to(self, step: int) -> None:
@@ -92,7 +97,8 @@ class BatchLogs:
         if step != self.loaded_step and self.callbacks:
             _optimizer.set_iterations(self.model.optimizer, self.first_step + step)  # loggers read it
             if not self.tripwire.is_armed:
-                self.tripwire.arm([*self.hooks.watch.variables(), *self.model.metrics_variables])
+                metrics = self.model.metrics_variables if self.t.hides_layers else []  # only a traced step has them
+                self.tripwire.arm([*self.hooks.watch.variables(), *metrics])
 
     def load_state(self) -> None:
         """Give the model the state of the present step, unless it has that."""
@@ -107,10 +113,13 @@ class BatchLogs:
             self._end(self.queue.popleft(), "train")
             self.hooks.is_stopped |= self.model.stop_training
 
-    def show_validation(self, epoch: int) -> None:
+    def show_validation(self, epoch: int) -> Json | None:
+        """If a hook sets `stop_evaluating`, return the logs up to its batch."""
         for log in self.take_validation(epoch):
             self._begin(log, "test")
-            self._end(log, "test")
+            if self._end(log, "test") and self.model.stop_evaluating:
+                return self._logs(log, "test")
+        return None
 
     def take_validation(self, epoch: int) -> list[Json]:
         logs = []
@@ -134,19 +143,25 @@ class BatchLogs:
 
     def _begin(self, log: Json, phase: str) -> None:
         if log["batch"] % self.model.steps_per_execution == 0:
-            for callback in self.callbacks:
-                getattr(callback, f"on_{phase}_batch_begin")(log["batch"], {})
+            self._call(f"on_{phase}_batch_begin", log["batch"], None)
 
     def _end(self, log: Json, phase: str) -> bool:
         """Report whether Keras calls the hooks for the end of this batch."""
         if (log["batch"] + 1) % self.model.steps_per_execution and not log.get("last"):
             return False
-        values = dict(zip(self.t.job_scalars, map(float, log["values"])))
-        logs = self.t.logs(values, is_validation=phase == "test")
+        logs = self._logs(log, phase)
         self.t.show_in_metrics(logs)
-        for callback in self.callbacks:
-            getattr(callback, f"on_{phase}_batch_end")(log["batch"], logs)
+        self._call(f"on_{phase}_batch_end", log["batch"], logs)
         return True
+
+    def _logs(self, log: Json, phase: str) -> Json:
+        values = dict(zip(self.t.job_scalars, map(float, log["values"])))
+        return self.t.logs(values, is_validation=phase == "test")
+
+    def _call(self, hook: str, batch: int, logs: Json | None) -> None:
+        with self.hooks.guarding():
+            for callback in self.callbacks:
+                getattr(callback, hook)(batch, {} if logs is None else logs)
 
     def _note(self, epoch: int, batch: int) -> None:
         """Say if batches are missing. A round of local steps has logs only for its last batch, which is no loss."""

@@ -10,6 +10,7 @@ import numpy as np
 
 from dlnode.keras import _attributes, _optimizer, _private
 from dlnode.keras._arguments import Request
+from dlnode.keras._objects import runs_eagerly
 
 # The kinds of changes, as messages name them. Each argument with data is a further one.
 WEIGHTS = "the weights"
@@ -29,6 +30,7 @@ class Watch:
         self.values: dict[int, tuple[Any, Any]] = {}  # by the id of a variable: its tensor, and its values in NumPy
         self.settings: dict[str, Any] = {}  # by the kind of a change
         self.checksums: dict[str, list[Any]] = {}  # by the name of an argument with data
+        self.has_run_hooks = False  # of the user's, since the eager steps were last traced
 
     @property
     def is_on(self) -> bool:
@@ -95,8 +97,9 @@ class Watch:
     def _python_state(self) -> Any:
         """Only an eager step reads Python's attributes again. A trace shows which of them matter."""
         if self.request.eager_steps:
-            return self.request.eager_steps()
-        return _attributes.Settings(self.model) if self.model.run_eagerly else None
+            has_run_hooks, self.has_run_hooks = self.has_run_hooks, False
+            return self.request.eager_steps(has_run_hooks)
+        return _attributes.Settings(self.model) if runs_eagerly(self.model) else None
 
     def _checksums(self) -> dict[str, list[Any]]:
         return {data.name: list(map(_checksum, data.source.parts())) for data in self.request.data if data.source}

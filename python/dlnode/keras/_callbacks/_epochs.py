@@ -16,13 +16,13 @@ import keras
 import numpy as np
 
 from dlnode._json import Json
-from dlnode._refusals import warn
 from dlnode._run import _checkpoints
 from dlnode._run._history import History
 from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _private
 from dlnode.keras._callbacks import _changes, _logs, _validation
 from dlnode.keras._callbacks._batch_logs import BatchLogs
+from dlnode.keras._callbacks._fed_changes import FedChanges
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._callbacks._progress import Progress
 from dlnode.keras._callbacks._roles import minimizes
@@ -30,10 +30,6 @@ from dlnode.keras._callbacks._weights import Weights
 from dlnode.keras._converted import Converted
 
 _IMPURE_SCHEDULER = "the function of LearningRateScheduler has given another rate than it did before training"
-_UNREPEATED = (
-    "the callbacks do not see epochs 1 to {} again. If they change the data, "
-    "they must derive it from the number of the epoch in on_epoch_begin"
-)
 
 
 class EpochCallbacks:
@@ -58,6 +54,7 @@ class EpochCallbacks:
         self.logs: dict[str, Any] = {}  # of the last of those
         self.original_logs: dict[str, Any] = {}  # the same, before callbacks have changed them
         self.amendments = _logs.Amendments(run.path)
+        self.fed_changes = FedChanges(t.request, run.path, hooks.fed_changes)
         self.changes: set[str] = set()  # by callbacks, that this run cannot follow
         self.is_altered = False  # whether an observer has replaced the final weights
         self.is_resuming = False  # whether the callbacks have yet to reach the epoch in which the run is
@@ -84,10 +81,21 @@ class EpochCallbacks:
             with contextlib.suppress(FileNotFoundError):  # it was just pruned, so the next epoch brings the weights
                 self.weights.recover_best(checkpoint, self.ended)
                 self.weights.load(checkpoint)
+        self._begin_again(epoch)
+
+    def resume_stopped(self, state: Path, epoch: int) -> None:
+        """Bring the callbacks into the epoch in which one had stopped an earlier process, at a given state."""
+        self._catch_up(self.history.of(_checkpoints.meta(state))[: epoch - 1])
+        self.weights.recover_best(state, self.ended)
         self.begin(epoch, is_observed=True)
-        self.hooks.accept_changes()  # an earlier process has made the same ones
-        if history and self.t.request.fed_kinds and self.callbacks.has_custom_code:
-            warn(_UNREPEATED.format(self.numbers[epoch - 1]))
+        self.hooks.accept_changes()
+        self.hooks.is_stopped = True
+
+    def _begin_again(self, epoch: int) -> None:
+        """Begin an epoch of a resumed run. An earlier process has made the changes of this hook."""
+        self.begin(epoch, is_observed=True)
+        self.hooks.accept_changes()
+        self.fed_changes.require_repeated(epoch)
 
     def end_without_state(self, report: Json) -> None:
         """Handle the end of an epoch whose weights no callback needs."""
@@ -112,11 +120,11 @@ class EpochCallbacks:
             first -= 1
         self._catch_up(history[:first])
         self.weights.recover_best(state, self.ended)
-        if first + 1 > self.begun:  # the run was resumed, and an earlier process has made the changes of this hook
-            self.begin(first + 1, is_observed=True)
-            self.hooks.accept_changes()
+        if first + 1 > self.begun:
+            self._begin_again(first + 1)
         self.is_resuming = False
         self.show_batches()
+        self.hooks.watch.has_run_hooks |= bool(self.callbacks.for_batches)
         self.batches.require_unchanged()
         self.batches.require_same_data()
         self.weights.load(state)
@@ -207,29 +215,36 @@ class EpochCallbacks:
         else:
             self.t.show_in_metrics(self.logs)
         self.model.stop_training = self.hooks.is_stopped
-        self._call_epoch_end(listeners, epoch, given, is_observed)
-        self.ended = epoch
-        if is_observed:
-            self.progress.end(epoch, self.logs)
-            if epoch < len(self.numbers) and not self.model.stop_training:
+        with self.fed_changes.noting(epoch, is_observed):
+            self._call_epoch_end(listeners, epoch, given, is_observed)
+            self.ended = epoch
+            if is_observed:
+                self.progress.end(epoch, self.logs)
+            if is_observed and epoch < len(self.numbers) and not self.model.stop_training:
                 self.begin(epoch + 1, is_observed)
                 self.progress.begin(epoch + 1)
 
     def _validate(self, listeners: list[Any], epoch: int, logs: Json, is_observed: bool) -> None:
         """Call the hooks of a validation. Keras repeats it if the nodes' `logs` are not those of the present model."""
+        self.model.stop_evaluating = False
         self.hooks.call(listeners, "on_test_begin", {})
-        watch, may_differ = self.hooks.watch, is_observed and self.callbacks.may_change_validation
-        with self.hooks.noting_scalars():
-            if not logs or may_differ and (watch.model_changes() or "validation_data" in watch.data_changes()):
+        with self.hooks.noting_scalars(), self.hooks.noting_stop():
+            if not logs or is_observed and self._has_changed_validation():
                 self.batches.take_validation(epoch)
                 logs = _validation.validate(self.t.request)
-                self.logs |= {f"val_{key}": log for key, log in logs.items()}
             else:
-                self.batches.show_validation(epoch)
+                logs = self.batches.show_validation(epoch) or logs
                 self.t.show_in_metrics(logs)  # as in Keras, validation resets the metrics
                 if is_observed and self.callbacks.reads_validation_batches:
                     self.batches.require_unchanged()
+        self.logs |= {f"val_{key}": log for key, log in logs.items()}
         self.hooks.call(listeners, "on_test_end", logs)
+
+    def _has_changed_validation(self) -> bool:
+        if not self.callbacks.may_change_validation:
+            return False
+        watch = self.hooks.watch
+        return bool(self.model.stop_evaluating or watch.model_changes() or "validation_data" in watch.data_changes())
 
     def _call_epoch_end(self, listeners: list[Any], epoch: int, given: Json, is_observed: bool) -> None:
         """Pass the logs from one callback to the next. Each may change them. The nodes have reported `given`."""

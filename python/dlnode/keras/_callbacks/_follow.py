@@ -24,6 +24,7 @@ from dlnode.keras._callbacks._batch_logs import BatchLogs, Stopped
 from dlnode.keras._callbacks._epochs import EpochCallbacks
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._callbacks._progress import Progress
+from dlnode.keras._callbacks._rereading import Rereading
 from dlnode.keras._converted import Converted
 from dlnode.keras._data._feed import feed_of
 
@@ -39,7 +40,11 @@ class Follower:
         self.states = States(run.path, self.history)
         self.batches = BatchLogs(t, run.optimizer_step, hooks, self._load_step, self.progress.say)
         self.epochs = EpochCallbacks(t, run, self.history, hooks, self.progress, self.batches, self._show_batches)
-        self.feeder = Feeder(feed_of(t, run), run) if t.request.fed_kinds else None
+        self.feeder: Feeder | None = None
+        if t.request.fed_kinds:
+            feed = feed_of(t, run)
+            self.rereading = Rereading(feed, run.path)
+            self.feeder = Feeder(feed, run)
         self.pace = Pace(self.feeder, placement.is_remote) if self.feeder else None
 
     def train(self, is_new: bool) -> set[str]:
@@ -52,16 +57,24 @@ class Follower:
         else:
             self.hooks.admit_observers()
         result = self.run.result or self._supervise(is_new)
+        if is_taken and self.feeder:
+            self._skip_data(self.feeder, result)
         with self.run.completing(result):
-            if is_taken and self.feeder:
-                ended = _checkpoints.manifest(self.run.path / result["checkpoint"])["epoch"]
-                self.feeder.skip(ended + len(result.get("cut", ())))
+            self.states.forget_cut()
             if not result.get("changes"):
                 self.epochs.finish(result)
             elif is_taken:
                 self.epochs.repeat_last(result)
         _blocks.remove(self.run.path)
         return set(result.get("changes", ()))
+
+    def _skip_data(self, feeder: Feeder, result: Json) -> None:
+        """Bring the sources past a run that an earlier process has finished."""
+        manifest = _checkpoints.manifest(self.run.path / result["checkpoint"])
+        self.rereading.expect(manifest["step"])
+        feeder.skip(manifest["epoch"] + len(result.get("cut", ())))
+        if self.t.request.must_repeat_data:
+            self.rereading.require_same()
 
     # The events
 
@@ -76,18 +89,17 @@ class Follower:
         self.hooks.accept_changes()  # the run has begun with them, now or in an earlier process
         with contextlib.ExitStack() as stack:
             stack.callback(self.states.close)
-            if self.callbacks.needs_batch_logs:
+            if self.callbacks.needs_batch_logs and not self.states.cut:
                 self.states.keep_checkpoint(math.inf)  # the nodes resume from it
-            if self.feeder:
-                self.feeder.open()
-                stack.callback(self.feeder.close)
-                self._limit_steps(self.feeder.saved_steps)
+            if self.feeder and not self.states.cut:
+                self._open_feed(self.feeder, stack)
             events = Events(self.run.path, self.placement, self._awaits_batches(), client="keras")
             stack.callback(events.close)
             try:
                 try:
-                    return self._follow(events)
+                    return self._end_early(self.states.cut, events) if self.states.cut else self._follow(events)
                 except Stopped as stop:
+                    self.states.keep_cut(stop.report)
                     return self._end_early(stop.report, events)
             except BaseException as error:
                 if not self.callbacks.needs_weights:  # the model still has the weights of that step
@@ -97,10 +109,21 @@ class Follower:
             finally:
                 self.progress.end_line()
 
+    def _open_feed(self, feeder: Feeder, stack: contextlib.ExitStack) -> None:
+        feeder.open()
+        stack.callback(feeder.close)
+        self._limit_steps(feeder.saved_steps)
+        self.rereading.expect(feeder.position.steps)
+        stack.enter_context(self.rereading.recording())
+        if self.t.request.must_repeat_data:
+            self.rereading.read_known(feeder)
+            self.rereading.require_same()
+
     def _abort(self, events: Events, error: BaseException) -> None:
         if isinstance(error, ProgramError):
             error.args = (self.t.in_keras_terms(str(error)),)
-            if not self.run.is_remote:  # a batch may be the cause, and no node has a later state than the checkpoints
+            # A batch may be the cause, and no node has a later state than the checkpoints.
+            if not self.run.is_remote and not self.states.cut:
                 _blocks.remove(self.run.path)
             return
         self.progress.say("stopping, and saving the state")
@@ -175,6 +198,9 @@ class Follower:
             events.stop(self._show)
         except ProgramError as failure:  # of one of those steps
             self.progress.say(str(failure))
+        if self.epochs.is_resuming and not self.hooks.is_stopped:  # an earlier process has seen the stop
+            self.epochs.resume_stopped(self.states.after(report["step"]), report["epoch"])
+            self.batches.step = report["step"]
         self.batches.load_state()
         state = self.states.after(report["step"])
         self.epochs.end_early(state, report)

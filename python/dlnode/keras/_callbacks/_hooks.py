@@ -14,6 +14,7 @@ import keras
 from dlnode._refusals import TranslationError
 from dlnode.keras._arguments import Request
 from dlnode.keras._callbacks import _changes
+from dlnode.keras._callbacks._access import StaleMetrics
 from dlnode.keras._objects import describe
 
 
@@ -22,7 +23,8 @@ class Hooks:
 
     def __init__(self, request: Request, verbose: int) -> None:
         self.model, self.callbacks, self.verbose = request.model, request.callbacks, verbose
-        self.watch = _changes.Watch(request)
+        self.watch, self.stale_metrics = _changes.Watch(request), StaleMetrics(self.model)
+        self.fed_changes: dict[str, str] = {}  # see FedChanges
         self.listeners: list[Any] | None = None  # that have seen training begin; None until then
         self.begun = request.epochs.numbers.start - 1  # the latest epoch whose beginning the callbacks have seen
         self.open_batch: tuple[int, int] | None = None  # the epoch and the number of the latest batch that has begun
@@ -79,6 +81,7 @@ class Hooks:
         for callback in self.callbacks.for_batches:
             before = _changes.scalars(self.model.optimizer)
             callback.on_train_batch_begin(0, {})
+            self.watch.has_run_hooks = True
             if changes := self._differing(before) | self.watch.model_changes():
                 what = " and ".join(sorted(changes))
                 raise TranslationError(f"the callback {describe(callback)}: it changes {what} for a batch; {REMEDY}")
@@ -89,11 +92,21 @@ class Hooks:
             if callback not in self.callbacks.observers or _is_empty(method):
                 method(*arguments)
                 continue
-            was_ending = self.model.stop_training
-            with self.noting_scalars():
+            is_late = hook in ("on_train_begin", "on_epoch_begin")  # after these, Keras still trains on one batch
+            with self.noting_scalars(), self.guarding(), contextlib.nullcontext() if is_late else self.noting_stop():
                 method(*arguments)
-            if hook not in ("on_train_begin", "on_epoch_begin"):  # after these, Keras still trains on one batch
-                self.is_stopped |= self.model.stop_training and not was_ending
+            self.watch.has_run_hooks = True
+
+    def guarding(self) -> contextlib.AbstractContextManager[None]:
+        """Return a block in which the user's code reads no outdated variable of a metric."""
+        return self.stale_metrics.guarding() if self.callbacks.has_custom_code else contextlib.nullcontext()
+
+    @contextlib.contextmanager
+    def noting_stop(self) -> Iterator[None]:
+        """Record whether the block stops training."""
+        was_ending = self.model.stop_training
+        yield
+        self.is_stopped |= self.model.stop_training and not was_ending
 
     @contextlib.contextmanager
     def noting_scalars(self) -> Iterator[None]:

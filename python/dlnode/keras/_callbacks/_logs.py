@@ -28,10 +28,14 @@ def serve(metric: Any, value: float) -> None:
     )
 
 
+def is_served(metric: Any) -> bool:
+    return getattr(vars(metric).get("reset_state"), "func", None) is _withdraw_and_call
+
+
 def withdraw(metrics: Iterable[Any]) -> None:
     """Undo `serve`."""
     for metric in metrics:
-        if getattr(vars(metric).get("reset_state"), "func", None) is _withdraw_and_call:
+        if is_served(metric):
             for name in _SERVING:
                 del vars(metric)[name]
 

@@ -13,13 +13,14 @@ def validate(request: Request) -> dict[str, Any]:
     """Return the logs of a validation, without their prefix. Only the hooks for its batches are called."""
     assert request.validation, "the caller has checked that the epoch has a validation"
     given, reading = request.validation.given, request.validation.reading
-    logs = request.model.evaluate(
+    logs = keras.Model.evaluate(  # a model's own method would only pass a validation on, but may preprocess other data
+        request.model,
         given.x,
         given.y,
         sample_weight=given.weight,
         batch_size=reading.batch_size,
         steps=reading.steps,
-        callbacks=[_BatchHooks(request.callbacks.for_batches)],
+        callbacks=[_BatchHooks(request.callbacks.for_batches, request.model.stop_evaluating)],
         verbose=0,
         return_dict=True,
     )
@@ -27,9 +28,12 @@ def validate(request: Request) -> dict[str, Any]:
 
 
 class _BatchHooks(keras.callbacks.Callback):  # type: ignore[misc]
-    def __init__(self, callbacks: list[Any]) -> None:
+    def __init__(self, callbacks: list[Any], is_stopped: bool) -> None:
         super().__init__()
-        self.callbacks = callbacks
+        self.callbacks, self.is_stopped = callbacks, is_stopped
+
+    def on_test_begin(self, logs: Any = None) -> None:
+        self.model.stop_evaluating = self.is_stopped  # as the callbacks have left it in this hook
 
     def on_test_batch_begin(self, batch: int, logs: Any = None) -> None:
         for callback in self.callbacks:

@@ -12,7 +12,7 @@ from typing import Any, NoReturn
 import keras
 
 from dlnode._refusals import Refusals, TranslationError, first_sentence, require
-from dlnode.keras import _private
+from dlnode.keras import _attributes, _private
 from dlnode.keras._arguments import Data, Request
 from dlnode.keras._objects import describe, own_attributes
 
@@ -70,14 +70,15 @@ class _SealedLogs(dict):  # type: ignore[type-arg]
 
 def _probe_evaluate(model: Any, validation: Data) -> None:
     """Call `evaluate` as `model.fit` does, but let Keras' own method only note what reaches it."""
-    wanted, logs, before = _private.as_validation(keras.callbacks.CallbackList()), _SealedLogs(), _settings(model)
+    wanted, logs = _private.as_validation(keras.callbacks.CallbackList()), _SealedLogs()
+    before = _attributes.snapshot(model, depth=1)
     calls: list[bool] = []
 
     def noting(given: Any, *args: Any, **kwargs: Any) -> Any:
         if given is not model:
             return in_keras(given, *args, **kwargs)
         calls.append(all(kwargs.get(name) is value for name, value in wanted.items()))
-        require(_settings(model) == before, "changes the model's attributes for a validation")
+        require(_attributes.snapshot(model, depth=1) == before, "changes the model's attributes for a validation")
         return logs
 
     (x, y, weights), reading = validation.given, validation.reading
@@ -89,10 +90,3 @@ def _probe_evaluate(model: Any, validation: Data) -> None:
     require(calls == [True], "does not pass the keyword arguments of a validation on to Keras' evaluate")
     require(result is logs, "replaces the logs of a validation")
     require(all(scope.get_current_value(weight) is None for weight in model.weights), "assigns to weights")
-
-
-def _settings(model: Any) -> dict[tuple[int, str], Any]:
-    """Return the attributes of all layers that are numbers or strings."""
-    layers = _private.all_layers(model)
-    attributes = {(id(layer), name): value for layer in layers for name, value in vars(layer).items()}
-    return {key: value for key, value in attributes.items() if isinstance(value, (float, int, str))}

@@ -1,4 +1,4 @@
-"""What the user has given to a fit, as far as its job does not show that: its start, its fed data and its callbacks.
+"""What the user has given to a fit, as far as its job does not show that: its start and its fed data.
 
 A run stores this, and a later call takes the run only if it gives the same. The job itself identifies the model, its
 code, the stored data and most arguments. The runs of earlier releases have only that.
@@ -6,16 +6,18 @@ code, the stored data and most arguments. The runs of earlier releases have only
 
 from __future__ import annotations
 
-import glob
+import enum
 import os
 import re
 from collections.abc import Iterator
+from dataclasses import asdict
+from pathlib import Path
 from typing import Any
 
 import keras
 import numpy as np
 
-from dlnode._fingerprint import Fingerprint, digest, fingerprint
+from dlnode._fingerprint import Files, Fingerprint, digest, fingerprint, names_in
 from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._workspace import Run
@@ -24,21 +26,29 @@ from dlnode.keras._arguments import Data, Request
 from dlnode.keras._converted import Converted
 from dlnode.keras._data._batches import are_arrays
 
+# A source may be random if it has such a name or class. `set_random_seed` does not reach the second kind.
+_RANDOM = re.compile("augment|ImageDataGenerator|permut|rand|rng|shuffl", re.IGNORECASE)
+_UNSEEDED = re.compile("default_rng|Generator|Random|RandomSampler|RandomState|SystemRandom|urandom")
 
-class Unidentified(Exception):  # noqa: N818
-    """Nothing shows whether the training data is that of a run."""
+
+class Match(enum.IntEnum):
+    """How fed data compares with that of a run, from the best to the worst."""
+
+    EQUAL = enum.auto()  # nothing that can be seen differs
+    ALIKE = enum.auto()  # only its random draws, or its code
+    UNPROVED = enum.auto()  # it begins alike, but has other settings or files; reading it again will tell
+    UNKNOWN = enum.auto()  # nothing can tell
+    OTHER = enum.auto()
 
 
 class Identity:
-    """Create it before any data is read, since reading changes a source. `same_data` is the argument of `fit`."""
+    """Create it before any data is read, since reading changes a source. `directory` has the runs."""
 
-    def __init__(self, request: Request, same_data: bool) -> None:
-        self.request, self.same_data = request, same_data
-        self.sources = {data.name: _source(data) for data in request.data if not are_arrays(data.given.x)}
-        self.objects = {data.name: _as_object(data, self.sources.get(data.name)) for data in request.data}
-        given = [callback for callback in request.callbacks.all if type(callback) is not keras.callbacks.History]
-        self.callbacks = digest(fingerprint(given, reads_files=False))
+    def __init__(self, request: Request, directory: Path | None) -> None:
+        self.request, self.directory = request, directory
         self.is_seeded = _private.global_seed() is not None
+        self.sources = {data.name: self._source(data) for data in request.data if not are_arrays(data.given.x)}
+        self.objects = {data.name: _as_object(data, self.sources.get(data.name)) for data in request.data}
         self.state = self.start = ""  # until `note_start`
 
     def note_start(self) -> None:
@@ -48,7 +58,7 @@ class Identity:
 
     def record(self, is_continuation: bool) -> Json:
         """Return what a new run stores. A continuation follows another run of the same fit."""
-        own = {"is_continuation": is_continuation, "callbacks": self.callbacks}
+        own = {"is_continuation": is_continuation}
         if is_continuation:
             return own
         data = {data.name: self._data(data) for data in self.request.data if data.is_fed}
@@ -57,16 +67,28 @@ class Identity:
     def note_interruption(self, run: Run) -> None:
         """Let a run recognize the model and the sources as an exception leaves them, for a call in this process."""
         if run.given:
-            objects = {data.name: _as_object(data, _source(data)) for data in self.request.data if data.is_fed}
+            objects = {data.name: _as_object(data, self._source(data)) for data in self.request.data if data.is_fed}
             run.given["left"] = {"state": _state(self.request), **objects}
             run.save()
+
+    def _source(self, data: Data) -> Fingerprint:
+        if are_arrays(data.given.x):
+            return Fingerprint.of_arrays(*map(self._comparable, keras.tree.flatten(tuple(data.given))))
+        return fingerprint(data.given.x, Files(self.directory))
+
+    def _comparable(self, part: Any) -> Any:
+        """Return an array or a tensor of any library as an argument of `digest`."""
+        if isinstance(part, np.ndarray) and not isinstance(part, np.memmap):
+            return part
+        return part.to_numpy() if hasattr(part, "to_numpy") else fingerprint(part, Files(self.directory))
 
     def _data(self, data: Data) -> Json:
         assert data.source and data.source.fed, "the job identifies stored data"
         if data.name not in self.sources:
-            self.sources[data.name] = _source(data)
-        first = digest(*map(_comparable, keras.tree.flatten(tuple(data.source.fed.leading))))
-        return {"first_batch": first, **self.sources[data.name]._asdict()}
+            self.sources[data.name] = self._source(data)
+        leading = () if are_arrays(data.given.x) else data.source.fed.leading  # arrays are compared as a whole
+        first = digest(*map(self._comparable, keras.tree.flatten(tuple(leading))))
+        return {"first_batch": first, **asdict(self.sources[data.name])}
 
     def _arguments(self) -> str:
         """Return a hash of the arguments that only Python applies to fed data."""
@@ -80,22 +102,11 @@ class Identity:
 
     # The comparison with a run
 
-    def difference(self, run: Run, t: Converted) -> str:
-        """Say with what other things a run with this fit's job began, or return an empty text.
-
-        Raises:
-            Unidentified: If all else is the same.
-        """
-        if not (given := run.given):
-            return ""
+    def difference(self, run: Run, given: Json, t: Converted) -> str:
+        """Say with what other arguments or weights a run with this fit's job began, or return an empty text."""
         if given["arguments"] != self._arguments():
             return "other arguments"
-        if not self._has_start(run, given, t):
-            return "other weights"
-        for data in reversed(self.request.data):
-            if data.is_fed and not self.same_data and not self._has_data(run, given, data):
-                return f"other data in {data.name} (if it is the same, pass same_data=True)"
-        return ""
+        return "" if self._has_start(run, given, t) else "other weights"
 
     def _has_start(self, run: Run, given: Json, t: Converted) -> bool:
         if self.start == given["start"] or self.state in (given["state"], given.get("left", {}).get("state")):
@@ -103,55 +114,47 @@ class Identity:
         checkpoints = () if run.result else _checkpoints.newest_first(run.path)
         return any(_variables.has_values(_checkpoints.weights(path), t.trained) for path, _ in checkpoints)
 
-    def _has_data(self, run: Run, given: Json, data: Data) -> bool:
-        if given.get("left", {}).get(data.name) == self.objects[data.name]:
-            return True
+    def match(self, run: Run, given: Json) -> tuple[Match, str]:
+        """Return the worst match of the fed data, and the name of that argument."""
+        matches = ((self._match(run, given, data), data.name) for data in self.request.data if data.is_fed)
+        return max(matches, default=(Match.EQUAL, ""))
+
+    def _match(self, run: Run, given: Json, data: Data) -> Match:
         old, new = given["data"][data.name], self._data(data)
-        equal = {name for name in new if new[name] == old[name]}
-        if "attributes" not in equal or "contents" not in equal and old["contents"] and new["contents"]:
-            return False
-        if "first_batch" in equal and not run.result:  # a mended source may continue its run
-            return True
-        if not equal >= {"contents", "rest"}:
-            return False
-        if "first_batch" in equal or new["contents"] or data.reading.is_validation:
-            return True
-        raise Unidentified
+        if old == new:
+            return Match.EQUAL
+        if given.get("left", {}).get(data.name) == self.objects[data.name]:
+            return Match.ALIKE
+        new["files"] = {path: new["files"].get(path) for path in old["files"]}  # any others are the fit's own output
+        differing = {name for name in new if new[name] != old[name]}
+        is_finished = run.result and not run.result.get("changes")
+        if "contents" in differing and old["contents"] and new["contents"]:
+            return Match.OTHER
+        if "first_batch" not in differing:
+            return Match.ALIKE if differing <= (set() if is_finished else {"code"}) else Match.UNPROVED
+        differing.remove("first_batch")
+        if not self._may_be_random(data) and (self.is_seeded or differing != {"order"}):
+            return Match.OTHER if differing else Match.UNKNOWN
+        assert data.source
+        is_identified = new["files"] or new["length"] > data.source.batch_size
+        return Match.ALIKE if is_identified and differing <= (set() if is_finished else {"order"}) else Match.UNKNOWN
 
-    def may_repeat(self, run: Run, was_returned: bool) -> bool:
-        """Report whether a finished run has this fit's exact start and its callbacks, whose work it has done.
+    def _may_be_random(self, data: Data) -> bool:
+        """Report whether chance could explain another first batch."""
+        return any(map(_UNSEEDED.fullmatch if self.is_seeded else _RANDOM.search, names_in(data.given.x)))
 
-        `was_returned` says that this process has had its result. Without a seed, the call then wants other numbers.
+    def may_repeat(self, run: Run) -> bool:
+        """Report whether a finished run has this fit's exact start.
+
+        If this process has had its result, a call without a seed wants other random numbers.
         """
-        given = run.given or {}
-        is_same = given.get("callbacks") == self.callbacks and given.get("state", self.state) == self.state
-        return is_same and (self.is_seeded or not was_returned) and all(map(_has_saved, self.request.callbacks.all))
-
-
-def _source(data: Data) -> Fingerprint:
-    if not are_arrays(data.given.x):
-        return fingerprint(data.given.x)
-    return Fingerprint(digest(*map(_comparable, keras.tree.flatten(tuple(data.given)))), "", "")
+        has_start = run.given is not None and run.given.get("state", self.state) == self.state
+        return has_start and (self.is_seeded or not run.was_returned)
 
 
 def _as_object(data: Data, source: Fingerprint | None) -> str:
     """Return a hash that is equal only for the same object of this process, in the same state."""
     return digest(os.getpid(), id(data.given.x), source)
-
-
-def _comparable(part: Any) -> Any:
-    """Return an array or a tensor of any library as an argument of `digest`."""
-    if isinstance(part, np.ndarray) and not isinstance(part, np.memmap):
-        return part
-    return part.to_numpy() if hasattr(part, "to_numpy") else fingerprint(part)
-
-
-def _has_saved(callback: Any) -> bool:
-    """Report whether the files exist that a callback has written in a finished fit, if it writes any."""
-    if not isinstance(callback, (keras.callbacks.ModelCheckpoint, keras.callbacks.CSVLogger)):
-        return True
-    path = str(getattr(callback, "filepath", None) or callback.filename)
-    return bool(glob.glob(re.sub(r"\{[^}]*\}", "*", glob.escape(path))))
 
 
 def _values(variable: Any) -> Any:
@@ -171,19 +174,28 @@ def _chosen_state(model: Any) -> str:
     It leaves out each weight that its initializer has drawn, or whose initializer is unknown.
     """
     parts: list[Any] = [_optimizer.iterations(model.optimizer)]
-    for weight, initializer in _initializers(model):
-        values = _values(weight)
-        is_drawn = np.array_equal(values, _values(initializer(weight.shape, dtype=weight.dtype)))
-        parts.append(None if is_drawn else digest(values))
+    for layer, weight, initializer in _initializers(model):
+        values, drawn = _values(weight), _values(initializer(weight.shape, dtype=weight.dtype))
+        is_scaled = isinstance(layer, keras.layers.EinsumDense) and _is_multiple(values, drawn)  # it counts other fans
+        parts.append(None if is_scaled or np.array_equal(values, drawn) else digest(values))
     return digest(*parts)
 
 
-def _initializers(model: Any) -> Iterator[tuple[Any, Any]]:
-    """Yield the weights of Keras' own layers with their initializers, if those give the same values again."""
+def _is_multiple(values: Any, drawn: Any) -> bool:
+    """Report whether an array is another one times some number, apart from rounding."""
+    values, drawn = (np.ravel(array).astype("float64") for array in (values, drawn))
+    norms = np.linalg.norm(values), np.linalg.norm(drawn)
+    return all(norms) and bool(np.linalg.norm(values / norms[0] - drawn / norms[1]) < 1e-5)
+
+
+def _initializers(model: Any) -> Iterator[tuple[Any, Any, Any]]:
+    """Yield each layer of Keras with each weight and its initializer, if that gives the same values again."""
     for layer in _private.all_layers(model):
-        if not _private.is_built_in(type(layer)) or isinstance(layer, keras.layers.EinsumDense):  # it uses a copy
+        if not _private.is_built_in(type(layer)) or _private.direct_layers(layer) or _private.draws_new_seed(layer):
             continue
-        for weight in layer.weights if not _private.direct_layers(layer) else ():
-            initializer = getattr(layer, f"{weight.name}_initializer", None)
+        for weight in layer.weights:
+            is_depthwise = weight.name == "kernel" and hasattr(layer, "depthwise_initializer")
+            name = "depthwise" if is_depthwise else weight.name.removesuffix("_kernel")
+            initializer = getattr(layer, f"{name}_initializer", None)
             if _private.is_built_in(type(initializer)) and isinstance(getattr(initializer, "seed", 0), int):
-                yield weight, initializer
+                yield layer, weight, initializer

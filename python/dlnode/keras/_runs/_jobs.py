@@ -18,11 +18,12 @@ from dlnode.keras._arguments import Sizing
 from dlnode.keras._converted import Converted
 from dlnode.keras._data._opening import EXAMPLE, JobData
 from dlnode.keras._runs import _loading
-from dlnode.keras._runs._identity import Identity, Unidentified
+from dlnode.keras._runs._effects import Effects, restore_files
+from dlnode.keras._runs._identity import Identity, Match
 
 _UNIDENTIFIED = (
-    "x: {} may have trained on other data, since x begins with another batch, and has neither arrays nor file names "
-    "that identify it. To resume that run, pass same_data=True. To begin a new one, choose another dir"
+    "{}: {} may have had other data, since this begins with another batch, and dlnode cannot tell whether that is by "
+    "chance. To resume that run, pass same_data=True. To begin a new one, choose another dir"
 )
 
 
@@ -38,12 +39,18 @@ class Jobs:
     """The jobs of one fit, whose data is stored at some paths and has been checked in the scratch directory."""
 
     def __init__(
-        self, workspace: Workspace, data: JobData, sizing: Sizing, identity: Identity, is_continuation: bool
+        self,
+        workspace: Workspace,
+        data: JobData,
+        sizing: Sizing,
+        identity: Identity,
+        effects: Effects,
+        is_continuation: bool,
     ) -> None:
         """`is_continuation` says that an earlier run of this fit has just ended."""
         self.workspace, self.data, self.sizing = workspace, data, sizing
-        self.identity, self.is_continuation = identity, is_continuation
-        self.unidentified: Run | None = None  # that `resume` would have taken if it knew the data
+        self.identity, self.effects, self.is_continuation = identity, effects, is_continuation
+        self.doubts: list[tuple[Match, str, Planned, Run]] = []  # the runs that may have had the data of an argument
         self.reasons: dict[Path, str] = {}  # why `resume` has not taken a run
 
     def plan(self, t: Converted) -> Planned:
@@ -75,15 +82,17 @@ class Jobs:
         """Return the run that this fit continues or repeats, and the conversion by the rules with which it began."""
         if resumed := self._resume_interrupted(newest):
             return resumed
-        unidentified = self.unidentified
         for run in self.workspace.finished():
             is_same = run.version == newest.t.version and run.key == newest.key
-            if is_same and self.identity.may_repeat(run, run.was_returned) and self._take(run, newest.t):
+            if is_same and self.identity.may_repeat(run) and self._is_repeated(run, newest) and self._take(run, newest):
                 say(f"{run.path} has finished this fit, so its result is taken. To train again, choose another dir")
                 return newest, run
-            self.reasons.pop(run.path, None)
-        if unidentified:
-            raise TranslationError(_UNIDENTIFIED.format(unidentified.path))
+        for match, name, planned, run in sorted(self.doubts, key=lambda doubt: doubt[0]):
+            if not newest.t.request.same_data and match == Match.UNKNOWN:
+                raise TranslationError(_UNIDENTIFIED.format(name, run.path))
+            if self._take_interrupted(run, planned):
+                newest.t.request.must_repeat_data = not newest.t.request.same_data
+                return planned, run
         return None
 
     def _resume_interrupted(self, newest: Planned) -> tuple[Planned, Run] | None:
@@ -94,9 +103,7 @@ class Jobs:
                 by_version[run.version] = self._plan_as_of(run.version, newest)
             planned = by_version.get(run.version)
             if planned and planned.t.has_arguments_of(run, planned.key, planned.job, self.sizing):
-                if self._take(run, planned.t):
-                    if run.result:
-                        say(f"taking the result of {run.path}, which had finished before the script was interrupted")
+                if self._is_interrupted(run, planned) and self._take_interrupted(run, planned):
                     return planned, run
             elif run.version == 1 and (wrong := " and ".join(sorted(newest.t.corrections))):
                 self.reasons[run.path] = f"an earlier release began {run.path.name}, and translated {wrong} wrongly"
@@ -112,40 +119,64 @@ class Jobs:
         except TranslationError:
             return None
 
-    def _take(self, run: Run, t: Converted) -> bool:
-        """Take a run with the arguments of this fit, unless it began otherwise, or another fit has just taken it."""
-        start, frozen = run.path / _job_file.WEIGHTS, t.frozen
-        has_same_frozen = _variables.has_values(start, frozen)
-        if not has_same_frozen and t.rules.compares_frozen_weights:
-            self.reasons[run.path] = f"{run.path.name} began with other {t.FROZEN}"
+    def _is_interrupted(self, run: Run, planned: Planned) -> bool:
+        """Report whether a candidate with the arguments of this fit is surely its run. Note it if only perhaps."""
+        match, name = self._match(run, planned.t, self.reasons)
+        if match == Match.OTHER and not (name and planned.t.request.same_data):
             return False
-        if not t.has_steps_of(run, Path(tempfile.mkdtemp(dir=self.workspace.scratch))):
-            self.reasons[run.path] = f"{run.path.name} began with a model, loss or optimizer that computes other steps"
+        if not self._has_effects(run, is_on_the_way=True):
             return False
-        if not self._was_given_the_same(run, t) or not self.workspace.take(run):
+        if match > Match.ALIKE:
+            self.doubts.append((match, name, planned, run))
+        return match <= Match.ALIKE
+
+    def _is_repeated(self, run: Run, planned: Planned) -> bool:
+        """Report whether a finished run with the arguments of this fit has done all that this would do."""
+        return self._match(run, planned.t, {})[0] == Match.EQUAL and self._has_effects(run, is_on_the_way=False)
+
+    def _has_effects(self, run: Run, is_on_the_way: bool) -> bool:
+        if obstacle := self.effects.obstacle(run, is_on_the_way):
+            self.reasons[run.path] = f"the result of {run.path.name} is not taken, since {obstacle}"
+        return not obstacle
+
+    def _match(self, run: Run, t: Converted, reasons: dict[Path, str]) -> tuple[Match, str]:
+        """Compare a run with this fit. If all but the data is the same, also return the argument that matches worst."""
+        given, previous = run.given, self.workspace.previous
+        is_chained = given and (given["is_continuation"] or self.is_continuation)  # the fit's first run was compared
+        if given and is_chained:
+            if not (self.is_continuation and given["is_continuation"] and previous and run.follows == previous.name):
+                return Match.OTHER, ""
+        if t.rules.compares_frozen_weights and not _variables.has_values(run.path / _job_file.WEIGHTS, t.frozen):
+            difference = f"other {t.FROZEN}"
+        elif not t.has_steps_of(run, Path(tempfile.mkdtemp(dir=self.workspace.scratch))):
+            difference = "a model, loss or optimizer that computes other steps"
+        else:
+            difference = self.identity.difference(run, given, t) if given and not is_chained else ""
+        if difference:
+            reasons[run.path] = f"{run.path.name} began with {difference}"
+            return Match.OTHER, ""
+        match, name = self.identity.match(run, given) if given and not is_chained else (Match.EQUAL, "")
+        if match == Match.OTHER:
+            reasons[run.path] = f"{run.path.name} began with other data in {name} (if not, pass same_data=True)"
+        return match, name
+
+    def _take_interrupted(self, run: Run, planned: Planned) -> bool:
+        is_taken = self._take(run, planned)
+        if is_taken and run.result:
+            say(f"taking the result of {run.path}, which had finished before the script was interrupted")
+        return is_taken
+
+    def _take(self, run: Run, planned: Planned) -> bool:
+        """Take a run, unless another fit has just taken it."""
+        t, start = planned.t, run.path / _job_file.WEIGHTS
+        if not self.workspace.take(run):
             return False
-        if not has_same_frozen:
+        if not t.rules.compares_frozen_weights and not _variables.has_values(start, t.frozen):
             warn(f"{run.path} began with other weights in its frozen layers, which replace those of the model")
-            _variables.load(start, frozen)
-        if run.given and not run.result:  # its result will be the work of the present callbacks
-            run.given["callbacks"] = self.identity.callbacks
-            run.save()
+            _variables.load(start, t.frozen)
+        restore_files(run, self.workspace.candidates())
         _prepare(run, t)
         return True
-
-    def _was_given_the_same(self, run: Run, t: Converted) -> bool:
-        if run.given and (run.given["is_continuation"] or self.is_continuation):  # the fit's first run was compared
-            previous = self.workspace.previous
-            is_next = self.is_continuation and previous and run.follows == previous.name
-            return bool(is_next and run.given["is_continuation"])
-        try:
-            difference = self.identity.difference(run, t)
-        except Unidentified:
-            self.unidentified = self.unidentified or run
-            return False
-        if difference:
-            self.reasons[run.path] = f"{run.path.name} began with {difference}"
-        return not difference
 
     def begin(self, planned: Planned) -> Run:
         self.workspace.say_why_new(self.reasons)
@@ -179,6 +210,7 @@ def _prepare(run: Run, t: Converted) -> None:
     callbacks.stops_in_python = bool(callbacks.stopping) and "early_stopping" not in _job_file.read(job)
     _loading.write_places(run.path, t)
     if not run.result:
-        say(f"resuming {run.path}; the model's new initial weights are ignored")
+        is_start = _variables.has_values(run.path / _job_file.WEIGHTS, t.trained)
+        say(f"resuming {run.path}" + ("" if is_start else "; its saved weights replace those of the model"))
         checkpoint = _checkpoint_section(t, _job_file.read(job).get("checkpoint", {}).get("short_history", False))
         _job_file.update(job, checkpoint=checkpoint, batch_logs=callbacks.needs_batch_logs)

@@ -37,24 +37,24 @@ def load(model: keras.Model, dir: str | os.PathLike[str]) -> None:
     """Give a built model the weights and the optimizer state of a stored fit, which may be unfinished.
 
     Args:
-        model: A model like the one that was trained. Its optimizer gets a state only if it is of the same kind.
+        model: A model like the one that was trained. Each optimizer gets a state only if it is of the same kind.
         dir: The `dir` of a fit, or one of its runs, such as `runs/fit-2`. The last run of such a model is taken.
 
     Raises:
         ValueError: If the directory has no saved state of such a model.
     """
-    if not model.built:
+    if not model.weights:
         raise ValueError("the model has no weights yet; call it on a batch, or call model.build()")
     if (compiled := _optimizers(model).get("optimizer")) and not compiled.built:
         compiled.build(model.trainable_variables)
     reasons = []
     for run in reversed(read_runs(Path(dir).expanduser())):
         checkpoint = _newest_state(run)
-        variables = _placed(model, run) if (run.path / _PLACES).exists() else _of_earlier_release(model, run)
-        if not variables:
-            reasons.append(f"{run.path.name} has the weights of another model")
-        elif not checkpoint:
+        place = _placed if (run.path / _PLACES).exists() else _of_earlier_release
+        if not checkpoint:
             reasons.append(f"{run.path.name} has no checkpoint")
+        elif not (variables := place(model, run)):
+            reasons.append(f"{run.path.name} has the weights of another model")
         else:
             return _load_run(model, run, checkpoint, variables)
     raise ValueError(f"cannot load a fit from {os.fspath(dir)}: {'; '.join(reasons) or 'it has no runs'}")
@@ -69,11 +69,16 @@ def _newest_state(run: Run) -> Path | None:
 def _placed(model: Any, run: Run) -> dict[str, Any]:
     """Return the variable for each tensor of a run, or nothing if it has another model."""
     places = json.loads((run.path / _PLACES).read_bytes())
+    if places["forms"]["weights"] != _form(*_owners(model)["weights"]):
+        return {}
+    for name, optimizer in _optimizers(model).items():
+        if not optimizer.built and (indices := places["optimized"].get(name)):
+            optimizer.build([model.weights[index] for index in indices])
     owners = {name: pair[1] for name, pair in _owners(model).items() if places["forms"].get(name) == _form(*pair)}
     placed = {name: owners[owner][at] for name, (owner, at) in places["tensors"].items() if owner in owners}
     if "optimizer" in owners:
         placed[_STEP] = _private.step_counter(model.optimizer)
-    return placed if "weights" in owners else {}
+    return placed
 
 
 def _of_earlier_release(model: Any, run: Run) -> dict[str, Any]:
@@ -126,6 +131,10 @@ def _load_run(model: Any, run: Run, checkpoint: Path, variables: dict[str, Any])
         for name, array in read_arrays(file, variables):
             variables[name].assign(_decoded(array, variables[name]))
     say(f"the model has the state of {run.path}, {'which is finished' if run.result else f'after its step {step}'}")
+    loaded = set(map(id, variables.values()))
+    for name, optimizer in _optimizers(model).items():
+        if loaded.isdisjoint(map(id, optimizer.variables)):
+            say(f"the run has no state for the model's {name}")
 
 
 def _decoded(array: Any, variable: Any) -> Any:
@@ -147,7 +156,15 @@ def write_places(run: Path, t: Converted) -> None:
     identities = {name: id(_private.storage(variable)[0]) for name, variable in variables.items()}
     tensors = {name: places[identity] for name, identity in identities.items() if identity in places}
     forms = {name: _form(*pair) for name, pair in owners.items()}
-    replace_file(run / _PLACES, json.dumps({"forms": forms, "tensors": tensors}))
+    optimized = {name: _optimized(t.model, optimizer) for name, optimizer in _optimizers(t.model).items()}
+    replace_file(run / _PLACES, json.dumps({"forms": forms, "tensors": tensors, "optimized": optimized}))
+
+
+def _optimized(model: Any, optimizer: Any) -> list[int]:
+    """Return the indices of the weights for which an optimizer was built, or nothing if it has other variables too."""
+    indices = {id(_private.storage(weight)[0]): index for index, weight in enumerate(model.weights)}
+    built_for = [id(_private.storage(variable)[0]) for variable in _private.optimized_variables(optimizer)]
+    return [indices[identity] for identity in built_for] if indices.keys() >= set(built_for) else []
 
 
 def _optimizers(model: Any) -> dict[str, Any]:

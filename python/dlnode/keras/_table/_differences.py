@@ -5,8 +5,7 @@ If Keras is right, the step is traced. If that is an error of Keras or its backe
 
 from __future__ import annotations
 
-import weakref
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import keras
 
@@ -22,8 +21,7 @@ from dlnode.keras._versions import NEWEST_KERAS, REFERENCE, keras_release
 if TYPE_CHECKING:
     from dlnode.keras._table._job import Translation
 
-# For each call of `compile`, by its loss tracker, the ids of the variables that its first fit has trained.
-_trained: weakref.WeakKeyDictionary[Any, set[int]] = weakref.WeakKeyDictionary()
+_COMMON_NAMES = {"count", "total", "variables"}  # by which code means something else, unless it reaches a metric
 
 
 def refuse_other_gradients(t: Translation, refusals: Refusals) -> None:
@@ -42,11 +40,15 @@ def refuse_other_gradients(t: Translation, refusals: Refusals) -> None:
 
 def refuse_read_metrics(t: Translation, refusals: Refusals) -> None:
     """Refuse a callback whose code names the variables of a metric. The nodes report only a metric's result."""
-    attributes = (pair for metric in t.objectives.trackers.values() for pair in vars(metric).items())
-    variables = {name for name, value in attributes if isinstance(value, keras.Variable)} | {"metrics_variables"}
+    metrics = t.objectives.trackers.values()
+    attributes = (pair for metric in metrics for pair in vars(metric).items())
+    variables = {name for name, value in attributes if isinstance(value, keras.Variable)}
+    variables |= {"metrics_variables", "variables"}
+    hints = {"metrics", *(type(metric).__name__ for metric in metrics)}
     for callback in t.callbacks.observers:
         with refusals.about(f"the callback {describe(callback)}"):
-            read = sorted(names_in(callback) & variables - {"count", "total"})  # most code means something else
+            names = names_in(callback)
+            read = sorted(names & (variables if names & hints else variables - _COMMON_NAMES))
             require(not read, f"its use of {' and '.join(read)} is not supported")
 
 
@@ -77,13 +79,6 @@ def _warn_of_tensorflow(t: Translation) -> None:
         warn(
             "with TensorFlow, the logged loss of each output gives a short last batch the weight of a full one. "
             f"dlnode gives all samples the same weight, as {REFERENCE} does"
-        )
-    model, trainable = t.model, set(map(id, t.model.trainable_variables))
-    compiled = map(id, _private.optimized_variables(model.optimizer)) if model.train_function else trainable
-    if _trained.setdefault(_private.loss_tracker(model), set(compiled)) - trainable and not model.run_eagerly:
-        warn(
-            "layers were frozen after a fit. With TensorFlow, they would keep learning until compile is called, "
-            "but dlnode freezes them. Call compile after changing `trainable`"
         )
 
 

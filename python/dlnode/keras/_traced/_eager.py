@@ -7,23 +7,20 @@ from collections.abc import Mapping
 from typing import Any
 
 from dlnode._refusals import TranslationError
-from dlnode.keras import _attributes
 from dlnode.keras._traced._capture import Batch, Captured
 
 
 class EagerSteps:
-    """Returns a comparable form of the present steps. It traces them again only after some attribute has changed."""
+    """Returns a comparable form of the present steps."""
 
     def __init__(self, captured: Captured, examples: Mapping[str, Batch]) -> None:
         self.captured, self.examples = captured, examples
-        self.attributes = _attributes.snapshot(captured.tracer.model)
         self.steps: list[Any] = json.loads(captured.file)["steps"]
 
-    def __call__(self) -> list[Any]:
-        model = self.captured.tracer.model
-        if _attributes.snapshot(model) != self.attributes:
+    def __call__(self, may_have_changed: bool) -> list[Any]:
+        """Only a new trace shows for sure what a hook has changed, since a step can read any state of Python."""
+        if may_have_changed:
             self.steps = [self._traced(kind, batch) for kind, batch in self.examples.items()]
-            self.attributes = _attributes.snapshot(model)
         return self.steps
 
     def _traced(self, kind: str, batch: Batch) -> Any:

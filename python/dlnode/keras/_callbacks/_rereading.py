@@ -1,0 +1,105 @@
+"""Keeps a checksum of each batch that a run is fed, so that a source can prove that it gives the same batches again."""
+
+from __future__ import annotations
+
+import contextlib
+import zlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, BinaryIO
+
+import numpy as np
+
+from dlnode._data._feeder import Batches, Feed, Feeder
+from dlnode._refusals import TranslationError
+
+_BYTES = 4  # of a checksum
+
+_OTHER_DATA = (
+    "{}: it has other settings or files than in {}, and does not give the batches of that run again. "
+    "To continue that run on this data, pass same_data=True. To begin a new one, choose another dir"
+)
+
+
+class Rereading:
+    """It puts itself between a feed and its sources."""
+
+    def __init__(self, feed: Feed, run: Path) -> None:
+        given = {"x": feed.training, "validation_data": feed.validation}
+        self.sources = {name: _Checksums(source, run / f"{name}.crc") for name, source in given.items() if source}
+        self.run, self.training = run, self.sources.get("x")
+        feed.training, feed.validation = self.training, self.sources.get("validation_data")
+
+    def expect(self, steps: int) -> None:
+        """Set the number of training batches that the run has had. Any later ones may have been mended."""
+        if self.training:
+            self.training.needed = steps
+
+    @contextlib.contextmanager
+    def recording(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            for source in self.sources.values():
+                stack.enter_context(source.recording())
+            yield
+
+    def read_known(self, feeder: Feeder) -> None:
+        """Let an open feeder read the sources up to its position."""
+        at = feeder.position
+        feeder.open_epoch = at.epoch if at.in_epoch or at.is_validating else at.epoch - 1
+        while self._is_pending() and next(feeder.items, False):
+            pass
+        if feeder.error:
+            raise feeder.error
+
+    def _is_pending(self) -> bool:
+        sources = self.sources.values()
+        return any(source.count < source.needed for source in sources) and not any(s.differs for s in sources)
+
+    def require_same(self) -> None:
+        """Refuse the data unless it has given all the batches that were expected."""
+        names = [name for name, source in self.sources.items() if source.differs]
+        if names or self.training and self.training.count < self.training.needed:
+            raise TranslationError(_OTHER_DATA.format(names[0] if names else "x", self.run))
+
+
+class _Checksums:
+    """Passes on the batches of a source."""
+
+    def __init__(self, source: Batches, path: Path) -> None:
+        self.source, self.path = source, path
+        self.known = path.read_bytes() if path.exists() else b""
+        self.needed = len(self.known) // _BYTES  # the number of batches that must be the known ones
+        self.count = 0  # of the batches that were read
+        self.differs = False  # whether one of the needed batches was another
+        self.file: BinaryIO | None = None
+
+    @contextlib.contextmanager
+    def recording(self) -> Iterator[None]:
+        """Within a block, store the checksums of the batches that follow the needed ones."""
+        with self.path.open("ab", buffering=0) as self.file:
+            self.file.truncate(min(len(self.known), self.needed * _BYTES))
+            yield
+        self.file = None
+
+    def epoch(self) -> Iterator[Any]:
+        for batch in self.source.epoch():
+            checksum = _checksum(batch.arrays)
+            if self.count < self.needed:
+                self.differs |= not self.known.startswith(checksum, self.count * _BYTES)
+            elif self.file:
+                self.file.write(checksum)
+            self.count += 1
+            yield batch
+
+    def skip_epoch(self) -> None:
+        self.source.skip_epoch()
+
+    def abandon_epoch(self) -> None:
+        self.source.abandon_epoch()
+
+
+def _checksum(arrays: Any) -> bytes:
+    checksum = 0
+    for array in arrays.values() if isinstance(arrays, dict) else arrays:
+        checksum = zlib.crc32(np.ascontiguousarray(array).reshape(-1).view(np.uint8).data, checksum)
+    return checksum.to_bytes(_BYTES, "little")
