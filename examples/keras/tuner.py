@@ -7,7 +7,6 @@ Without a file, Keras downloads it.
 
 import sys
 import tempfile
-from typing import Any
 
 import dlnode.keras
 import keras
@@ -29,9 +28,6 @@ class Classifier(keras_tuner.HyperModel):
         model.compile(optimizer, "sparse_categorical_crossentropy", metrics=["accuracy"])
         return model
 
-    def fit(self, hp: keras_tuner.HyperParameters, model: keras.Model, *args: Any, **kwargs: Any) -> Any:
-        return dlnode.keras.fit(model, *args, **kwargs)
-
 
 if len(sys.argv) > 1:
     arrays = np.load(sys.argv[1])
@@ -42,6 +38,7 @@ else:
 keras.utils.set_random_seed(1)
 with tempfile.TemporaryDirectory() as directory:
     tuner = keras_tuner.RandomSearch(Classifier(), "val_accuracy", max_trials=4, seed=1, directory=directory)
-    tuner.search(x, y, batch_size=128, epochs=3, validation_split=0.1)
+    with dlnode.keras.Cluster():  # or Cluster(hosts=["a", "b", "c"])
+        tuner.search(x, y, batch_size=128, epochs=3, validation_split=0.1)
     print(tuner.get_best_hyperparameters()[0].values)
     print(f"test accuracy {tuner.get_best_models()[0].evaluate(x_test, y_test, verbose=0)[1]:.4f}")
