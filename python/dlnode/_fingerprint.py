@@ -57,7 +57,8 @@ class Fingerprint:
 
 def fingerprint(thing: Any, files: Files | None = None) -> Fingerprint:
     """Without `files`, the name of a file is only a text."""
-    settings, code, arrays, hashes = [], [], {}, {}
+    settings, code, hashes = [], [], {}
+    arrays: dict[str, _Rows] = {}
     for path, value, array in _described(thing):
         if isinstance(value, types.CodeType):
             code.append(_instructions(value))

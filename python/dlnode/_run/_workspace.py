@@ -308,7 +308,7 @@ def _remove_abandoned(cache: Path) -> None:
         shutil.rmtree(old, ignore_errors=True)  # another fit may be removing it too
 
 
-def link_or_copy(source: Path, target: Path) -> None:
+def link_or_copy(source: str | Path, target: str | Path) -> None:
     try:
         os.link(source, target)
     except OSError:  # the file system has no hard links; any other error is raised again

@@ -64,7 +64,7 @@ class Effects:
 
     def _written(self, callback: Any, began: float) -> dict[str, bool]:
         """Return the files at the paths of a callback that are no older than a fit, and whether a path names each."""
-        found = {}
+        found: dict[str, bool] = {}
         for text in texts_in(callback):
             is_pattern = "{" in text and text.endswith(_WEIGHTS)
             for path in glob.glob(re.sub(r"\{[^}]*\}", "*", glob.escape(text))) if is_pattern else [text]:
