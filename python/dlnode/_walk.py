@@ -11,6 +11,7 @@ import contextlib
 import functools
 import numbers
 import os
+import site
 import sys
 import sysconfig
 import types
@@ -22,7 +23,8 @@ import numpy as np
 _DEPTH = 40
 _MOST_OBJECTS = 200_000
 
-_LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
+_INSTALLED = *map(sysconfig.get_path, ("stdlib", "purelib", "platlib")), site.getusersitepackages()
+_LIBRARIES = *_INSTALLED, os.path.dirname(__file__) + os.sep  # dlnode may run from a source tree
 _SCALARS = numbers.Number, np.generic, str, bytes, range, os.PathLike, type(None)
 _CODE = types.FunctionType, types.GeneratorType, type
 _LOCATIONS = "__doc__", "__firstlineno__"  # attributes of a class that an edit changes without any effect

@@ -15,7 +15,7 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import fit, flat, floats, hash_of, regression, stack
-from dlnode._fingerprint import Files, fingerprint
+from dlnode._fingerprint import Files, fingerprint, names_in
 from dlnode._run import _workspace
 from dlnode.keras._runs._identity import _chosen_state
 from keras import callbacks, layers
@@ -288,6 +288,10 @@ def test_a_fingerprint_tells_sources_and_callbacks_apart(tmp_path: Path) -> None
     ]
     assert [index for index, (one, other) in enumerate(pairs) if fingerprint(one) == fingerprint(other)] == []
     assert fingerprint((a, b)).samples == fingerprint((a[::-1], b[::-1])).samples != fingerprint((a, b[::-1])).samples
+
+
+def test_the_code_of_dlnode_does_not_count_as_that_of_the_user() -> None:
+    assert "_innermost" not in names_in(lambda: dlnode.keras.fit)
 
 
 def test_loaded_weights_show_in_each_kind_of_kernel() -> None:
