@@ -9,6 +9,7 @@ from __future__ import annotations
 import collections
 import contextlib
 import functools
+import glob
 import numbers
 import os
 import site
@@ -16,6 +17,7 @@ import sys
 import sysconfig
 import types
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -122,7 +124,7 @@ def _of_code(
     owner: str, code: types.CodeType, variables: dict[str, Any], module: dict[str, Any]
 ) -> Iterator[tuple[str, Any]]:
     """Yield some variables of a function. If it is the user's, add its code and the globals that this names."""
-    codes = [] if code.co_filename.startswith(_LIBRARIES) else list(_nested(code))
+    codes = [] if _is_installed(code.co_filename) else list(_nested(code))
     names = list(dict.fromkeys(name for each in codes for name in each.co_names))
     yield from ((f"the code of {owner}", each) for each in codes)
     pending = collections.deque([*variables.items(), *((name, module[name]) for name in names if name in module)])
@@ -151,4 +153,11 @@ def is_of_library(kind: type) -> bool:
 
 def _is_library(module: types.ModuleType) -> bool:
     file = vars(module).get("__file__")
-    return module.__name__ != "__main__" and (not file or file.startswith(_LIBRARIES))
+    return module.__name__ != "__main__" and (not file or _is_installed(file))
+
+
+@functools.cache
+def _is_installed(file: str) -> bool:
+    """Report whether a file belongs to Python or to a package, which may lie anywhere after `pip install --target`."""
+    records = (glob.glob(f"{glob.escape(str(package))}-*.dist-info") for package in Path(file).parents)
+    return file.startswith(_LIBRARIES) or any(records)

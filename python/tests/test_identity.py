@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import runpy
 import types
 from collections.abc import Iterator
 from dataclasses import replace
@@ -292,6 +293,14 @@ def test_a_fingerprint_tells_sources_and_callbacks_apart(tmp_path: Path) -> None
 
 def test_the_code_of_dlnode_does_not_count_as_that_of_the_user() -> None:
     assert "_innermost" not in names_in(lambda: dlnode.keras.fit)
+
+
+def test_a_package_is_a_library_wherever_it_is_installed(tmp_path: Path) -> None:
+    for name in "library", "library-1.0.dist-info", "own":
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "hooks.py").write_text("def hook(metric): return metric.total")
+    library, own = (runpy.run_path(str(tmp_path / name / "hooks.py"))["hook"] for name in ("library", "own"))
+    assert "total" in names_in(own) - names_in(library)
 
 
 def test_loaded_weights_show_in_each_kind_of_kernel() -> None:
