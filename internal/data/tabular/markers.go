@@ -238,8 +238,11 @@ func (r *Fitted) rejectFeatureMarkers(ctx context.Context, plans []featurePlan) 
 		if err != nil {
 			return err
 		}
+		if found.Values == nil {
+			continue
+		}
 		_, deviation := s.Stats(p.read.Comma).Moments()
-		if _, own := found.Others.Moments(); found.Values == nil || deviation <= mostInflation*own {
+		if _, own := found.Others.Moments(); deviation <= mostInflation*own {
 			continue
 		}
 		remedy := advice.Set("na_values", map[string][]string{name: slices.Concat(p.read.NA, found.Values)})
