@@ -134,13 +134,13 @@ def _differentiate(loss: Callable[[], Any], weights: list[Any]) -> tuple[Any, An
 # Networks that are worth a cluster
 
 
-def unet_dice() -> Network:
+def unet_dice(size: int = 64) -> Network:
     def convolutions(x: Any, filters: int) -> Any:
         for _ in range(2):
             x = layers.ReLU()(layers.BatchNormalization()(layers.Conv2D(filters, 3, padding="same")(x)))
         return x
 
-    x = image = keras.Input((64, 64, 3))
+    x = image = keras.Input((size, size, 3))
     skips = []
     for filters in 16, 32, 64:
         skips.append(convolutions(x, filters))
@@ -152,10 +152,10 @@ def unet_dice() -> Network:
     return _binary(keras.Model(image, layers.Conv2D(1, 1, activation="sigmoid")(x)), _dice_loss)
 
 
-def vit() -> Network:
+def vit(blocks: int = 4) -> Network:
     image = keras.Input((32, 32, 3))
     x = _ClassToken()(layers.Reshape((64, 128))(layers.Conv2D(128, 4, strides=4)(image)))
-    for _ in range(4):
+    for _ in range(blocks):
         x = _encoder_block(x)
     return _binary(keras.Model(image, layers.Dense(1, "sigmoid")(layers.LayerNormalization()(x)[:, 0])))
 
@@ -223,6 +223,12 @@ def transformer() -> Network:
     series = keras.Input((10, 16))
     encoder = keras.Model(series, _encoder_block(series))
     return _classifier(_integers(50, 10), layers.Embedding(50, 16), encoder, layers.GlobalAveragePooling1D())
+
+
+def application(build: Callable[..., Any]) -> Network:
+    """Return a classifier on a network of keras.applications. Unlike the others, it is translated."""
+    base = build(include_top=False, weights=None, input_shape=(96, 96, 3), pooling="avg")
+    return _binary(keras.Sequential([keras.Input((96, 96, 3)), base, layers.Dense(1, "sigmoid")]))
 
 
 _ALL = unet_dice, vit, conv3d, pooled_lstm, mlp, cnn, dice, vae, gan, triplet, embedding_lstm, transformer
