@@ -20,7 +20,7 @@ import (
 func newJobCommand(m *Main) *cobra.Command {
 	return group("job", "Show, plan or evaluate a job without training it",
 		newJobShowCommand(m), newJobPlanCommand(m), newJobEvalCommand(m), newJobProbeCommand(m),
-		newJobStatesCommand(m))
+		newJobStepCommand(m), newJobStatesCommand(m))
 }
 
 func newJobShowCommand(m *Main) *cobra.Command {

@@ -293,10 +293,10 @@ def test_jax_selects_by_a_mask_and_reduces_precision() -> None:
 
 @needs_jax
 def test_an_option_that_xla_lacks_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    from dlnode.keras._traced import _jax
+    from dlnode.keras import _quick_jax
 
-    monkeypatch.setattr(_jax, "_QUICK_COMPILATION", {"xla_backend_optimization_level": 0, "xla_removed": True})
-    assert _jax._quick_options.__wrapped__() == {"xla_backend_optimization_level": 0}
+    monkeypatch.setattr(_quick_jax, "_OPTIONS", {"xla_backend_optimization_level": 0, "xla_removed": True})
+    assert _quick_jax.known_options.__wrapped__() == {"xla_backend_optimization_level": 0}
 
 
 @needs_jax

@@ -49,7 +49,7 @@ GROUPS["mish"] = [of(layers.Dense, units=3, activation="mish")]
 @pytest.fixture
 def unchecked(monkeypatch):
     """Leaves out the comparison before training, which would hide a wrong translation behind a refusal."""
-    monkeypatch.setattr(_check, "_compare", lambda *args, **kwargs: (["loss"], []))
+    monkeypatch.setattr(_check, "_compare", lambda t, batch, directory: ["loss"])
 
 
 @pytest.fixture(autouse=True)

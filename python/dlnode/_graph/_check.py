@@ -13,6 +13,8 @@ import numpy as np
 from dlnode._graph._compare import log_error, norm, relative_error, state_error
 from dlnode._graph._state import WEIGHT_ROLES, Arrays, Entry
 
+FEW_SAMPLES = 8  # on which a step is compared, whatever the size of its batch
+
 GRADIENT = "gradient:"  # begins the name of a log that is a gradient; the variable's name follows
 
 # Of the relative errors. Rounding moves a value across the kink of a ReLU or a maximum now and then, and a deep network

@@ -54,8 +54,8 @@ def state_error(got: Any, wanted: Any, before: Any) -> float:
 
 
 def norm(array: Any) -> float:
-    elements = np.asarray(array, "float64")
-    return float(np.linalg.norm(elements[np.isfinite(elements)]))
+    """Return the norm of the finite elements. That of np.linalg would wake the threads of BLAS for each tensor."""
+    return math.sqrt(np.square(array, dtype="float64").sum(where=np.isfinite(array)))
 
 
 def _difference(got: Any, wanted: Any) -> Any:

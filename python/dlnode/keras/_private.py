@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 
 import keras
 from keras.src.activations.activations import ReLU as ReLUOperation
+from keras.src.backend import random as backend_random
 from keras.src.backend.common import global_state
 from keras.src.legacy.preprocessing import image as legacy_image
 from keras.src.losses.losses import LossFunctionWrapper
@@ -118,17 +119,33 @@ def direct_layers(layer: Any) -> list[Any]:
     return list(layer._flatten_layers(include_self=False, recursive=False))
 
 
-@contextlib.contextmanager
-def returning(layer: Any, results: list[Any]) -> Iterator[None]:
+def returning(layer: Any, results: list[Any]) -> contextlib.AbstractContextManager[None]:
     """Make a layer return some tensors in turn, whatever its inputs are."""
-    own, in_turn = vars(layer).get("call"), itertools.cycle(results)
-    vars(layer)["call"] = lambda *args, **kwargs: next(in_turn)
+    in_turn = itertools.cycle(results)
+    return calling(layer, lambda *args, **kwargs: next(in_turn))
+
+
+@contextlib.contextmanager
+def calling(layer: Any, function: Callable[..., Any]) -> Iterator[None]:
+    """Make a layer compute another function."""
+    own = vars(layer).get("call")
+    vars(layer)["call"] = function
     try:
         yield
     finally:
         del vars(layer)["call"]
         if own:
             vars(layer)["call"] = own
+
+
+def without_dropout() -> contextlib.AbstractContextManager[None]:
+    """Within a block, let the dropout of all layers keep each value. Other threads are not affected."""
+    thread = threading.get_ident()
+
+    def wrap(dropout: Callable[..., Any]) -> Callable[..., Any]:
+        return lambda x, *args, **kwargs: x if threading.get_ident() == thread else dropout(x, *args, **kwargs)
+
+    return wrapped(backend_random, "dropout", wrap)
 
 
 def argument(layer: Any, name: str) -> Any:

@@ -52,6 +52,12 @@ def refuse_read_metrics(t: Translation, refusals: Refusals) -> None:
             require(not read, f"its use of {' and '.join(read)} is not supported")
 
 
+def has_other_masked_metrics(t: Translation) -> bool:
+    """Report whether this Keras counts the padding in the metrics of a validation, as it did by mistake before 3.12."""
+    has_masked_metrics = any(is_masked(output.tensor) and output.fields["metrics"] for output in t.objectives.outputs)
+    return has_masked_metrics and keras_release() < (3, 12)
+
+
 def warn_of_differences(t: Translation) -> None:
     backend = keras.backend.backend()
     if keras_release() > NEWEST_KERAS:
@@ -59,8 +65,7 @@ def warn_of_differences(t: Translation) -> None:
         warn(f"dlnode is tested up to Keras {tested}, and may differ from {keras.__version__}; upgrade dlnode")
     if backend == "tensorflow":
         _warn_of_tensorflow(t)
-    has_masked_metrics = any(is_masked(output.tensor) and output.fields["metrics"] for output in t.objectives.outputs)
-    if has_masked_metrics and keras_release() < (3, 12):
+    if has_other_masked_metrics(t):
         warn("unlike this Keras, dlnode leaves masked timesteps out of the metrics of validation, as Keras 3.12 does")
     if t.callbacks.plateau and t.callbacks.keeps_best(t.callbacks.plateau):
         warn(

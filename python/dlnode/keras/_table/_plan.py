@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from dlnode._json import Json
 from dlnode.keras._arguments import Sizing
-from dlnode.keras._table._check import ask
+from dlnode.keras._table._questions import ask
 
 if TYPE_CHECKING:
     from dlnode.keras._table._job import Translation

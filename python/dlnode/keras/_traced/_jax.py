@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 from collections.abc import Callable
 from typing import Any
 
@@ -15,20 +14,13 @@ from dlnode._graph.hlo._dialect import Dialect
 from dlnode._graph.hlo._module import Module
 from dlnode._refusals import TranslationError
 from dlnode.keras._private import build as build_symbolically
+from dlnode.keras._quick_jax import compile_in_background
 from dlnode.keras._traced import _crop, _private
 from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs
 
 STEP_ERRORS = ()
 
 _DIALECT = Dialect(narrows=True, selects_by_masks=True)
-
-# The check runs a step once, on a few samples, so the time to compile it matters more than its speed.
-_QUICK_COMPILATION = {
-    "xla_backend_optimization_level": 0,
-    "xla_llvm_disable_expensive_passes": True,
-    "xla_cpu_parallel_codegen_split_count": 1,
-    "xla_cpu_use_fusion_emitters": False,
-}
 
 _CALLBACK = "a callback such as jax.debug.print runs Python, which the nodes lack. Remove it, or log the value"
 
@@ -91,7 +83,7 @@ def _refuse_callbacks(step: Step, hlo: bytes) -> None:
 
 
 def runnable(step: Step, trace: Trace) -> Runnable:
-    compiled = trace.lowered.compile(_quick_options())
+    compiled = compile_in_background(trace.lowered)
     dtypes = [_private.held_value(variable).dtype for variable in trace.variables]
 
     def run(values: list[Any], arrays: list[Any]) -> tuple[list[Any], Logs]:
@@ -99,21 +91,6 @@ def runnable(step: Step, trace: Trace) -> Runnable:
         return results[: len(values)], dict(zip(trace.logs, results[len(values) :]))
 
     return run
-
-
-@functools.cache
-def _quick_options() -> dict[str, Any]:
-    """Return those of _QUICK_COMPILATION that this release of XLA has. It adds and removes such options freely."""
-    known, lowered = {}, jax.jit(lambda: None).lower()
-    for name, value in _QUICK_COMPILATION.items():
-        try:
-            lowered.compile({name: value})
-        except jax.errors.JaxRuntimeError as error:
-            if "No such compile option" not in str(error):
-                raise
-        else:
-            known[name] = value
-    return known
 
 
 class _PureStep:
