@@ -81,6 +81,12 @@ class Reference:
             found["state"][name] = state_error(got.state[name], self.outcome.state[name], self.before[name])
         return found
 
+    def is_telling(self) -> bool:
+        """Report whether the results are finite, and not all gradients are 0. Otherwise agreement shows little."""
+        gradients = [log for name, log in self.outcome.logs.items() if name.startswith(GRADIENT)]
+        is_finite = all(np.isfinite(log).all() for log in self.outcome.logs.values())
+        return is_finite and (not gradients or any(map(np.any, gradients)))
+
     def unchecked_updates(self) -> int:
         """Count the variables with a gradient that change so little that a step without their update would pass."""
         names = [name.removeprefix(GRADIENT) for name in self.outcome.logs if name.startswith(GRADIENT)]

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 import keras
+import numpy as np
 from keras.src.activations.activations import ReLU as ReLUOperation
 from keras.src.backend import random as backend_random
 from keras.src.backend.common import global_state
@@ -200,7 +201,18 @@ def trainer_attributes() -> set[str]:
 
 def build(model: Any, symbolic_batch: tuple[Any, Any, Any]) -> None:
     """As `model.fit` does, build the model and the optimizer, and assign losses and metrics to the outputs."""
-    model._symbolic_build(data_batch=symbolic_batch)
+    with wrapped(keras.initializers.Zeros, "__call__", _zeros_by_numpy):
+        model._symbolic_build(data_batch=symbolic_batch)
+
+
+def _zeros_by_numpy(original: Callable[..., Any]) -> Callable[..., Any]:
+    """JAX would compile a program for each shape of the optimizer state."""
+
+    def zeros(self: Any, shape: Any, dtype: Any = None) -> Any:
+        is_plain = keras.backend.backend() == "jax" and dtype == "float32"
+        return keras.ops.convert_to_tensor(np.zeros(shape, dtype)) if is_plain else original(self, shape, dtype)
+
+    return zeros
 
 
 def is_built(model: Any) -> bool:

@@ -28,6 +28,7 @@ from dlnode.keras._versions import REFERENCE
 if TYPE_CHECKING:
     from dlnode.keras._table._job import Translation
 
+_OUTPUTS = "step/outputs.npy"
 _FEWEST_SAMPLES = 4
 _LEAST_SPREAD = 1e-3  # of the outputs between samples, as a share of their size; with less, agreement shows little
 _SPREAD_TOLERANCE = 0.01  # of a difference, as a share of that spread
@@ -74,7 +75,8 @@ class _TestCheck:
 
     def begin_job(self) -> None:
         job = self.t.model_job(path=".") | {"batch": {"global": FEW_SAMPLES, "microbatch": _FEWEST_SAMPLES}}
-        self.answer = self.pool.submit(ask, self.t, self.directory, job, "eval", "--outputs=step/outputs.npy")
+        (self.directory / _OUTPUTS).unlink(missing_ok=True)  # that of an earlier comparison would count as data
+        self.answer = self.pool.submit(ask, self.t, self.directory, job, "eval", f"--outputs={_OUTPUTS}")
 
     def in_keras(self, weights: Arrays) -> tuple[list[Any], Outcome]:
         """Return the outputs, each as a matrix of samples, and the logs that must agree."""
@@ -91,7 +93,7 @@ class _TestCheck:
         if not all(np.isfinite(output).all() for output in outputs):
             raise ValueError("the model gives outputs that are not finite for the first batch")
         ends = np.cumsum([output.shape[1] for output in outputs])
-        for wanted, got in zip(outputs, np.split(np.load(self.directory / "step/outputs.npy"), ends[:-1], axis=1)):
+        for wanted, got in zip(outputs, np.split(np.load(self.directory / _OUTPUTS), ends[:-1], axis=1)):
             difference = np.abs(got - wanted).max()
             if not difference <= _SPREAD_TOLERANCE * _spread(wanted) + _ROUNDING * np.abs(wanted).max():
                 raise _disagreement(f"the outputs of Keras and dlnode differ by {difference:.2g}")

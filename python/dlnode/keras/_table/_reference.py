@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 PENALTY = "penalty:"  # begins the name of the part of a gradient that the tensor's regularizer adds
 
+_CORRECTIONS = "dlnode.keras._traced._tensorflow._corrections"
+
 Result = TypeVar("Result")
 Results = tuple[Arrays, Arrays]  # of a step, by their names: its tensors, and its logs
 
@@ -87,7 +89,7 @@ class KerasSteps:
         model = self.model
         values = [(self.variables[name], value) for name, value in weights.items()]
         values += [(variable, np.zeros(variable.shape, variable.dtype)) for variable in model.metrics_variables]
-        with self._without_noise(), keras.StatelessScope(values, collect_losses=True) as scope:
+        with self._as_in_the_job(), keras.StatelessScope(values, collect_losses=True) as scope:
             predicted = call_model(model, batch.x, training)
             loss = model.compute_loss(batch.x, batch.y, predicted, batch.weight, training=training)
         statistics = {name: scope.get_current_value(self.variables[name]) for name in self.statistics}
@@ -98,12 +100,17 @@ class KerasSteps:
             return dict(self.model.compute_metrics(batch.x, batch.y, predicted, batch.weight))
 
     @contextlib.contextmanager
-    def _without_noise(self) -> Iterator[None]:
-        """The random layers that Keras computes for the job repeat their results, and all others do nothing."""
+    def _as_in_the_job(self) -> Iterator[None]:
+        """Leave out random numbers, and the errors of TensorFlow that dlnode does not copy.
+
+        The random layers that Keras computes for the job repeat their results, and all others do nothing.
+        """
         inputs = self.t.inputs
         of_job = [call.operation for call in self.t.trace.calls if call not in inputs.preprocessing]
         with contextlib.ExitStack() as stack:
             stack.enter_context(_private.without_dropout())
+            if keras.backend.backend() == "tensorflow":
+                stack.enter_context(importlib.import_module(_CORRECTIONS).installed())
             for layer in {layer for layer in of_job if type(layer) in RANDOM_LAYERS}:
                 stack.enter_context(_private.calling(layer, lambda images, *args, **kwargs: images))
             stack.enter_context(inputs.repeating())

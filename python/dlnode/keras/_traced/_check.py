@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import keras
-import numpy as np
 
-from dlnode._graph._check import Outcome
+from dlnode._graph._check import FEW_SAMPLES, Outcome
 from dlnode._graph._loops import STATED_BOUND
 from dlnode._json import Json
 from dlnode._refusals import TranslationError, warn
@@ -23,33 +23,34 @@ from dlnode.keras._traced._probe import Probe, probe
 if TYPE_CHECKING:
     from dlnode.keras._traced._job import Tracing
 
-_FEW_SAMPLES = 8
-
 
 def check_traced(t: Tracing, directory: Path, machines: int) -> Json:
     """Raise TranslationError unless all steps agree. Return the plan of the batch, as `dlnode job plan` does."""
     directory.mkdir(parents=True)
-    for kind, batch in t.examples.items():
-        if not _agrees_on_few(t.captured, kind, batch, directory):
-            _compare(t.captured, kind, probe(t.captured, batch, kind), directory)
     file = t.file | {"steps": [t.step("train", t.example.size)]}
-    return plan_step(directory, json.dumps(file).encode(), machines)
+    with ThreadPoolExecutor(1) as pool:
+        plan = pool.submit(plan_step, directory, json.dumps(file).encode(), machines)
+        for kind, batch in t.examples.items():
+            if not _agrees_on_few(t.captured, kind, batch, directory):
+                _compare(t.captured, kind, probe(t.captured, batch, kind), directory)
+        return plan.result()
 
 
 def _agrees_on_few(captured: Captured, kind: str, batch: Batch, directory: Path) -> bool:
     """Report whether the first samples of a batch settle the check, which then needs little time and memory.
 
     A step may need its whole batch: it may have a fixed size, or take pairs or indices from it. It then fails on a part
-    in any way, or has no finite loss. That says nothing about the step, and the whole batch decides.
+    in any way, or has NaN or only zeros as results. That says nothing about the step, and the whole batch decides.
     """
-    if batch.size <= _FEW_SAMPLES or not batch.is_even:
+    if batch.size <= FEW_SAMPLES or not batch.is_even:
         return False
+    errors: tuple[type[Exception], ...] = (TranslationError, *captured.tracer.backend.STEP_ERRORS)
     try:
-        few = probe(captured, rows(batch, 0, _FEW_SAMPLES), kind)
+        few = probe(captured, rows(batch, 0, FEW_SAMPLES), kind)
         _compare(captured, kind, few, directory)
-    except (TranslationError, *captured.tracer.backend.STEP_ERRORS):
+    except errors:
         return False
-    return bool(np.isfinite(few.reference.outcome.logs.get("loss", 0)).all())
+    return few.reference.is_telling()
 
 
 def _compare(captured: Captured, kind: str, prepared: Probe, directory: Path) -> None:
