@@ -2,8 +2,8 @@
 
     start.py NETWORK [--batch N]
 
-KERAS_BACKEND selects the backend. The time runs from the call to the beginning of that step. The memory is Python's peak
-in a fit of one batch, less the data.
+KERAS_BACKEND selects the backend. The time runs from the call to the beginning of that step. The memory is Python's
+peak in a fit of one batch, less the data.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Compares the test step and the training step of Keras and dlnode on a few real samples, before anything is trained."""
+"""Compares the test and training steps of Keras and dlnode on a few real samples, before anything is trained."""
 
 from __future__ import annotations
 
