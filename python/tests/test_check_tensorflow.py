@@ -163,10 +163,11 @@ def test_other_distributions_need_a_constant_seed_or_a_generator() -> None:
     assert reason.startswith("Apply 'culprit': dlnode cannot repeat the numbers of StatelessTruncatedNormalV2")
 
 
-def test_a_compiled_model_trains_with_the_numbers_that_its_constant_seed_has_in_keras() -> None:
+@pytest.mark.parametrize("is_leading", [False, True])
+def test_a_compiled_model_trains_with_the_numbers_that_its_constant_seed_has_in_keras(is_leading: bool) -> None:
     def program() -> Any:
         features = Apply(lambda x: tf.cos(x @ keras.random.normal((3, 4), seed=42)))
-        model = stack((3,), layers.Dense(3), features, layers.Dense(1), jit_compile=True)
+        model = stack((3,), *([] if is_leading else [layers.Dense(3)]), features, layers.Dense(1), jit_compile=True)
         return model, {"x": floats(3), "y": floats(1)}
 
     assert_same_training(program)
@@ -207,6 +208,11 @@ def test_poles_and_invalid_casts_have_the_results_of_the_kernels() -> None:
         return {"gradient": tape.gradient(distance, x), "casts": casts}
 
     assert_same_logs(edges, (np.arange(6, dtype="float32") % 3, None, None))
+
+
+def test_argmax_and_argmin_skip_nan_as_the_kernels_do() -> None:
+    x = np.tile(np.array([[np.nan, 1, 2], [2, np.nan, 1], [np.nan] * 3], "float32"), (2, 1))
+    assert_same_logs(lambda x: {"largest": tf.argmax(x, 1), "smallest": tf.argmin(x, 1)}, (x, None, None))
 
 
 def test_masked_tensors_keep_their_lengths() -> None:

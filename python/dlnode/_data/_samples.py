@@ -105,7 +105,7 @@ def _is_exact(array: Any) -> bool:
     """Report whether float32 holds the values of an array."""
     if array.dtype.kind in "iu" and array.dtype.itemsize > 2:
         return bool(-_LARGEST_INTEGER <= array.min(initial=0) and array.max(initial=0) <= _LARGEST_INTEGER)
-    return array.dtype != np.float64 or np.array_equal(array.astype("float32"), array, equal_nan=True)
+    return bool(array.dtype != np.float64 or np.array_equal(array.astype("float32"), array, equal_nan=True))
 
 
 def _column(array: Any, samples: int) -> Any:

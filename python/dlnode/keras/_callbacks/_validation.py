@@ -27,7 +27,7 @@ def validate(request: Request) -> dict[str, Any]:
     return dict(logs)
 
 
-class _BatchHooks(keras.callbacks.Callback):  # type: ignore[misc]
+class _BatchHooks(keras.callbacks.Callback):
     def __init__(self, callbacks: list[Any], is_stopped: bool) -> None:
         super().__init__()
         self.callbacks, self.is_stopped = callbacks, is_stopped

@@ -12,7 +12,7 @@ import keras
 from dlnode._fingerprint import names_in
 from dlnode._refusals import Refusals, require, warn
 from dlnode.keras import _private
-from dlnode.keras._data._calls import is_masked
+from dlnode.keras._data._calls import is_custom, is_masked
 from dlnode.keras._data._differences import warn_of_unknown_length
 from dlnode.keras._objects import describe
 from dlnode.keras._table._network import RECURRENT
@@ -36,6 +36,14 @@ def refuse_other_gradients(t: Translation, refusals: Refusals) -> None:
         with refusals.about(describe(layer)):
             is_leaky = type(layer) in RECURRENT and layer.activation is keras.activations.leaky_relu
             require(not (is_leaky and backend == "jax"), "activation=leaky_relu is not supported")
+
+
+def refuse_compiled_preprocessing(t: Translation, refusals: Refusals) -> None:
+    """Refuse own code in Python's preprocessing if TensorFlow would compile it. XLA gives a seed other numbers."""
+    if keras.backend.backend() == "tensorflow" and t.model.jit_compile:
+        for call in t.inputs.preprocessing:
+            with refusals.about(str(call)):
+                require(not is_custom(call.operation), "with jit_compile, a leading custom layer is not supported")
 
 
 def refuse_read_metrics(t: Translation, refusals: Refusals) -> None:

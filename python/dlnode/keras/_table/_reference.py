@@ -125,7 +125,8 @@ def updated(optimizer: Any, tensors: dict[str, Tensor], gradients: Arrays) -> Ar
         optimizer.apply(list(gradients.values()), [variables[name] for name in gradients])
         return {name: keras.ops.convert_to_tensor(variable) for name, variable in variables.items()}
 
-    with _keeping([*variables.values(), *(variable for variable in optimizer.variables if not variable.shape)]):
+    counters = [variable for variable in optimizer.variables if variable.ndim == 0]
+    with _keeping([*variables.values(), *counters]):
         return _prepared(update, (gradients,), is_compilable=True)(gradients)
 
 

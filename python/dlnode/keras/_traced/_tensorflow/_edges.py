@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -37,6 +38,14 @@ def _passing_zeros(original: Callable[..., Any], y: Any, dy: Any, name: str | No
         return gradient
     is_regular = (tf.abs(y) > 0) & (tf.abs(y) < math.inf)
     return tf.where(is_regular | tf.not_equal(dy, 0), gradient, tf.zeros_like(gradient))
+
+
+def _skipping_nan(worst: float, original: Callable[..., Any], input: Any, *args: Any, **given: Any) -> Any:
+    """TensorFlow's argmax and argmin never choose a NaN, and those of XLA always do."""
+    x = tf.convert_to_tensor(input)
+    if x.dtype.is_floating and not tf.executing_eagerly():
+        x = tf.where(tf.math.is_nan(x), tf.constant(worst, x.dtype), x)
+    return original(x, *args, **given)
 
 
 # XLA's kernels for these operations lose a length that depends on the data, as after tf.boolean_mask.
@@ -93,12 +102,16 @@ def _gamma(substitute: Callable[..., Any], shape: Any, **given: Any) -> Any:
     return (tf.raw_ops.StatelessRandomGammaV3 if is_fixed else substitute)(shape=shape, **given)
 
 
-_SUBSTITUTES: dict[str, dict[str, Callable[..., Any]]] = {
+_SUBSTITUTES: dict[str, dict[str, Any]] = {
     "array_ops": {
         "matrix_diag_part_v3": _diagonal_part,
         "matrix_diag_v3": _diagonal_matrix,
         "ones_like": _ones_like,
     },
-    "math_ops": dict.fromkeys(["reciprocal_grad", "rsqrt_grad", "sqrt_grad"], _passing_zeros),
+    "math_ops": {
+        "arg_max": functools.partial(_skipping_nan, -math.inf),
+        "arg_min": functools.partial(_skipping_nan, math.inf),
+        **dict.fromkeys(["reciprocal_grad", "rsqrt_grad", "sqrt_grad"], _passing_zeros),
+    },
     "stateless_random_ops_v2": {"stateless_random_gamma_v3": _gamma},
 }
