@@ -256,6 +256,13 @@ def test_the_ctc_loss_of_sparse_labels_has_the_gradients_of_tensorflow() -> None
     assert_same_gradients(stack((7, 2), layers.Dense(4, "softmax"), loss=ctc), (floats(7, 2), labels, None))
 
 
+def test_the_ctc_loss_says_that_sparse_labels_of_the_data_are_dense() -> None:
+    def ctc(truth: Any, predicted: Any) -> Any:
+        return tf.nn.ctc_loss(tf.cast(truth, "int32"), predicted, None, [7] * 6, logits_time_major=False)
+
+    assert "label_length" in refusal(stack((7, 2), layers.Dense(4), loss=ctc), (floats(7, 2), integers(3, 3), None))
+
+
 def test_exclusive_and_reversed_sums_have_the_gradients_of_keras() -> None:
     assert_same_gradients(*around(lambda x: tf.cumsum(x, 1, exclusive=True) * tf.cumsum(x, 0, True, reverse=True)))
 

@@ -13,7 +13,7 @@ import pytest
 from captured import Apply, around, assert_same_gradients, capture, floats, integers, refusal, run
 from common import assert_same_training, fit, stack
 from dlnode._run._probe import plan_step
-from dlnode.keras import ProgramError, TranslationError
+from dlnode.keras import DifferenceWarning, ProgramError, TranslationError
 from dlnode.keras._traced._stored import initial_arrays
 from keras import layers
 
@@ -258,6 +258,12 @@ def test_an_optimizer_adds_the_repeated_rows_of_an_embedding_first(settings: dic
     peer.train_on_batch(np.eye(5)[ids], y)
     np.testing.assert_allclose(trained(model, (ids, y, None)), peer.get_weights()[0], atol=1e-6)
     assert_same_gradients(model, (ids, y, None))
+
+
+def test_a_traced_fit_says_that_it_does_not_copy_that_error() -> None:
+    model = stack((3,), layers.Embedding(5, 2), optimizer=keras.optimizers.Nadam())
+    with pytest.warns(DifferenceWarning, match="repeated indices"):
+        fit(model, integers(4, 3), floats(3, 2))
 
 
 def test_an_optimizer_for_sparse_gradients_still_gets_them() -> None:

@@ -9,9 +9,10 @@ import keras
 import numpy as np
 from keras import optimizers
 
-from dlnode._refusals import require
+from dlnode._refusals import require, warn
 from dlnode.keras import _private
 from dlnode.keras._objects import runs_eagerly
+from dlnode.keras._versions import REFERENCE
 
 # For each call of `compile`, by its loss tracker, the ids of the variables that its first fit has trained.
 _trained: weakref.WeakKeyDictionary[Any, set[int]] = weakref.WeakKeyDictionary()
@@ -32,6 +33,16 @@ def require_compiled_after_freezing(model: Any) -> None:
     frozen = _trained.setdefault(_private.loss_tracker(model), compiled) - trainable
     cause = "layers were frozen after training had begun, and with TensorFlow they would keep learning"
     require(not frozen, f"{cause}. Call compile after changing `trainable`")
+
+
+def warn_of_repeated_indices(model: Any) -> None:
+    """With TensorFlow, an adaptive optimizer squares the gradients of an embedding's rows before it adds them."""
+    layers = _private.all_layers(model)
+    embeds = any(isinstance(layer, keras.layers.Embedding) and layer.trainable for layer in layers)
+    applied = _private.applied_optimizers(model.optimizer)
+    is_adaptive = not all(isinstance(optimizer, optimizers.SGD) for optimizer in applied)
+    if keras.backend.backend() == "tensorflow" and embeds and is_adaptive:
+        warn(f"dlnode follows {REFERENCE}; with TensorFlow, repeated indices update an Embedding differently")
 
 
 def has_schedule(optimizer: Any) -> bool:

@@ -76,6 +76,25 @@ def wrapped(owner: Any, name: str, wrap: Callable[[Any], Any]) -> Iterator[None]
             setattr(owner, name, original)
 
 
+def intercepted(owner: Any, name: str, replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
+    """Let this thread call `replacement(original, ...)` in place of a function, method or property."""
+    thread = threading.get_ident()
+
+    def wrap(original: Any) -> Any:
+        if isinstance(original, property):
+            return original.getter(wrap(original.fget))
+
+        @functools.wraps(original)
+        def dispatch(*args: Any, **kwargs: Any) -> Any:
+            if threading.get_ident() != thread:
+                return original(*args, **kwargs)
+            return replacement(original, *args, **kwargs)
+
+        return dispatch
+
+    return wrapped(owner, name, wrap)
+
+
 class _TensorFlowIfImported:
     """Stands in for Keras' lazy TensorFlow. No object can have a type of TensorFlow before that is imported."""
 
@@ -141,12 +160,7 @@ def calling(layer: Any, function: Callable[..., Any]) -> Iterator[None]:
 
 def without_dropout() -> contextlib.AbstractContextManager[None]:
     """Within a block, let the dropout of all layers keep each value. Other threads are not affected."""
-    thread = threading.get_ident()
-
-    def wrap(dropout: Callable[..., Any]) -> Callable[..., Any]:
-        return lambda x, *args, **kwargs: x if threading.get_ident() == thread else dropout(x, *args, **kwargs)
-
-    return wrapped(backend_random, "dropout", wrap)
+    return intercepted(backend_random, "dropout", lambda _, x, *args, **kwargs: x)
 
 
 def argument(layer: Any, name: str) -> Any:
@@ -201,18 +215,15 @@ def trainer_attributes() -> set[str]:
 
 def build(model: Any, symbolic_batch: tuple[Any, Any, Any]) -> None:
     """As `model.fit` does, build the model and the optimizer, and assign losses and metrics to the outputs."""
-    with wrapped(keras.initializers.Zeros, "__call__", _zeros_by_numpy):
+    with intercepted(keras.initializers.Zeros, "__call__", _zeros_by_numpy):
         model._symbolic_build(data_batch=symbolic_batch)
 
 
-def _zeros_by_numpy(original: Callable[..., Any]) -> Callable[..., Any]:
+def _zeros_by_numpy(original: Callable[..., Any], initializer: Any, shape: Any, dtype: Any = None) -> Any:
     """JAX would compile a program for each shape of the optimizer state."""
-
-    def zeros(self: Any, shape: Any, dtype: Any = None) -> Any:
-        is_plain = keras.backend.backend() == "jax" and dtype == "float32"
-        return keras.ops.convert_to_tensor(np.zeros(shape, dtype)) if is_plain else original(self, shape, dtype)
-
-    return zeros
+    if keras.backend.backend() == "jax" and dtype == "float32":
+        return keras.ops.convert_to_tensor(np.zeros(shape, dtype))
+    return original(initializer, shape, dtype)
 
 
 def is_built(model: Any) -> bool:

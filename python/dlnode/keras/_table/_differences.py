@@ -15,6 +15,7 @@ from dlnode.keras import _private
 from dlnode.keras._data._calls import is_custom, is_masked
 from dlnode.keras._data._differences import warn_of_unknown_length
 from dlnode.keras._objects import describe
+from dlnode.keras._optimizer import warn_of_repeated_indices
 from dlnode.keras._table._network import RECURRENT
 from dlnode.keras._versions import NEWEST_KERAS, REFERENCE, keras_release
 
@@ -71,6 +72,7 @@ def warn_of_differences(t: Translation) -> None:
     if keras_release() > NEWEST_KERAS:
         tested = ".".join(map(str, NEWEST_KERAS))
         warn(f"dlnode is tested up to Keras {tested}, and may differ from {keras.__version__}; upgrade dlnode")
+    warn_of_repeated_indices(t.model)
     if backend == "tensorflow":
         _warn_of_tensorflow(t)
     if has_other_masked_metrics(t):
@@ -84,10 +86,6 @@ def warn_of_differences(t: Translation) -> None:
 
 
 def _warn_of_tensorflow(t: Translation) -> None:
-    operations = (call.operation for call in t.trace.calls)
-    embeds = any(type(layer) is keras.layers.Embedding and layer.trainable for layer in operations)
-    if embeds and "sgd" not in t.fields["optimizer"]:
-        warn(f"dlnode follows {REFERENCE}; with TensorFlow, repeated indices update an Embedding differently")
     if len(t.objectives.outputs) > 1 and t.has_short_batch:
         warn(
             "with TensorFlow, the logged loss of each output gives a short last batch the weight of a full one. "

@@ -17,6 +17,7 @@ from dlnode._refusals import TranslationError, warn
 from dlnode._run._probe import plan_step, run_step
 from dlnode.keras._data._batches import Batch, rows
 from dlnode.keras._data._differences import warn_of_unknown_length
+from dlnode.keras._optimizer import warn_of_repeated_indices
 from dlnode.keras._traced._capture import Captured
 from dlnode.keras._traced._probe import Probe, probe
 
@@ -68,6 +69,7 @@ def warn_of_tracing(t: Tracing) -> None:
         warn("dlnode ignores the policy of mixed precision, and trains in float32")
     for origin in captured.stated_bounds:
         warn(f"dlnode cannot tell how long a loop in {origin} runs, and fails after {STATED_BOUND} iterations")
+    warn_of_repeated_indices(t.model)
     warn_of_unknown_length(t)
     for text in t.training.differences + (t.validation.differences if t.validation else []):
         warn(text)

@@ -6,9 +6,7 @@ A function imports its backend itself, since only one of TensorFlow and JAX may 
 from __future__ import annotations
 
 import contextlib
-import functools
 import importlib
-import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
@@ -17,30 +15,11 @@ from keras.src.backend.common.variables import Variable as BaseVariable
 from keras.src.optimizers.base_optimizer import BaseOptimizer
 from keras.src.trainers.compile_utils import CompileLoss, CompileMetrics, MetricsList
 
-from dlnode.keras._private import wrapped
+from dlnode.keras._private import intercepted as intercepted
 
 __all__ = ["CONTAINERS", "BaseOptimizer", "BaseVariable"]
 
 CONTAINERS = CompileLoss, CompileMetrics, MetricsList  # the losses and metrics that only call those of the user
-
-
-def intercepted(owner: Any, name: str, replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
-    """Let this thread call `replacement(original, ...)` in place of a function, method or property."""
-    thread = threading.get_ident()
-
-    def wrap(original: Any) -> Any:
-        if isinstance(original, property):
-            return original.getter(wrap(original.fget))
-
-        @functools.wraps(original)
-        def dispatch(*args: Any, **kwargs: Any) -> Any:
-            if threading.get_ident() != thread:
-                return original(*args, **kwargs)
-            return replacement(original, *args, **kwargs)
-
-        return dispatch
-
-    return wrapped(owner, name, wrap)
 
 
 @contextlib.contextmanager

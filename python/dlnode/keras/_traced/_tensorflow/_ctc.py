@@ -3,19 +3,31 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import numpy as np
 import tensorflow as tf
 
+from dlnode._refusals import require
 from dlnode.keras._traced import _private
 
 _NEVER = -1e30  # stands for the logarithm of 0, whose gradient would be NaN
 
+_DENSE_LABELS = "a step gets sparse tensors as dense ones, so tf.nn.ctc_loss needs padded labels and label_length"
 
-def in_plain_operations() -> contextlib.AbstractContextManager[None]:
-    return _private.intercepted_sparse_ctc(_sparse_loss)
+
+@contextlib.contextmanager
+def in_plain_operations() -> Iterator[None]:
+    with _private.intercepted_sparse_ctc(_sparse_loss), _private.intercepted(tf.nn, "ctc_loss", _checked_loss):
+        yield
+
+
+def _checked_loss(
+    original: Callable[..., Any], /, labels: Any, logits: Any, label_length: Any, *args: Any, **kwargs: Any
+) -> Any:
+    require(label_length is not None or isinstance(labels, tf.SparseTensor), _DENSE_LABELS)
+    return original(labels, logits, label_length, *args, **kwargs)
 
 
 def _sparse_loss(
