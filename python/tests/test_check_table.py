@@ -75,6 +75,11 @@ def test_a_wrong_translation_fails_the_check(
     assert not flat(model.optimizer.variables[2:]).any() and model.optimizer.iterations.numpy() == 0
 
 
+def test_an_r2_score_of_targets_that_hardly_vary_passes_the_check() -> None:
+    model = stack((3,), layers.Dense(1), metrics=[keras.metrics.R2Score()])
+    assert "r2_score" in fit(model, floats(8, 3), floats(8, 1) / 1000 + 5).history
+
+
 def test_a_right_translation_passes_the_check_also_with_an_optimizer_state() -> None:
     model, arguments = program()
     fit(model, **arguments)

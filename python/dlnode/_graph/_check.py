@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 import statistics
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -37,6 +38,11 @@ _DISTURBANCE = 1e-6
 _DISTURBED_PAIRS = 2
 _TIMES_DISTURBED = 5  # an error counts only if it exceeds this multiple of the effect
 
+# If that also moves a gradient by a good part of itself, its terms cancel, and it is nothing but rounding. Sums in
+# another order may leave far more of that, as for the flat regions of a large image.
+_NOISE = 0.2  # of the gradient
+_LARGEST_NOISE = 0.005  # of the whole gradient
+
 Errors = dict[str, dict[str, float]]  # by the keys of _TOLERANCES, and then by the name of a log or variable
 
 
@@ -63,10 +69,14 @@ class Reference:
     run: Callable[[Arrays], Outcome]
     outcome: Outcome
 
+    @functools.cached_property
+    def _whole_gradient(self) -> float:
+        return math.hypot(*(norm(log) for name, log in self.outcome.logs.items() if name.startswith(GRADIENT)))
+
     def errors(self, got: Outcome) -> Errors:
         """Return the relative errors of other results."""
         logs = self.outcome.logs
-        whole = math.hypot(*(norm(logs[name]) for name in logs if name.startswith(GRADIENT)))
+        whole = self._whole_gradient
         found: Errors = {group: {} for group in _TOLERANCES}
         for name, wanted in logs.items():
             if not name.startswith(GRADIENT):
@@ -100,7 +110,9 @@ class Reference:
         suspects = [(group, name) for group in errors for name in errors[group]]
         suspects = [(group, name) for group, name in suspects if not errors[group][name] <= tolerances[group]]
         for state in self._disturbed_states() if suspects else ():
-            effects = self.errors(self.run(state))
+            disturbed = self.run(state)
+            effects = self.errors(disturbed)
+            suspects = [(group, name) for group, name in suspects if not self._is_noise(name, disturbed, got)]
             suspects = [(g, name) for g, name in suspects if not _explains(effects[g][name], errors[g][name])]
             if not suspects:
                 break
@@ -108,6 +120,14 @@ class Reference:
             return None
         group, name = suspects[0]
         return f"{self._describe(group, name)} differs by {errors[group][name]:.2g} of its size"
+
+    def _is_noise(self, name: str, disturbed: Outcome, got: Outcome) -> bool:
+        """Report whether a result is a gradient that is 0 on both sides, apart from rounding."""
+        if not name.startswith(GRADIENT):
+            return False
+        wanted = self.outcome.logs[name]
+        is_small = relative_error(got.logs[name], wanted, self._whole_gradient) < _LARGEST_NOISE
+        return is_small and relative_error(disturbed.logs[name], wanted, norm(wanted)) > _NOISE
 
     def _disturbed_states(self) -> Iterator[Arrays]:
         """Yield pairs with opposite changes, so that a value at a kink crosses it in one of them."""

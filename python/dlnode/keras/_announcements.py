@@ -26,13 +26,13 @@ def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing:
     mixing = (note for data in request.data if data.source for note in data.source.notes)
     for note in dict.fromkeys([*mixing, *plan["notes"]]):
         say(note)
+    if run.result:
+        return
     fed = [(data.name, data.source.fed.reason) for data in request.data if data.source and data.source.fed]
     if placement.size > plan["nodes"]:
         idle = f"a step has work for only {plan['nodes']} of the {placement.size} nodes"
         remedy = _remedy_for_idle_nodes(choice, placement.size, is_fed=bool(fed))
         say(idle if sizing.machines > 1 else f"{idle}, because {plan['limit']}. {remedy}")
-    if run.result:
-        return
     for name, reason in fed if verbose else ():
         say(f"Python reads {name} while the nodes train, because {reason}")
     if placement.is_remote:

@@ -27,7 +27,7 @@ class Progress:
         """Say how many nodes train, if that has changed. Between two views, `world` is 0."""
         if self.verbose and world not in (0, self.world):
             self.world = world
-            self.say(f"{world} of {max(world, started)} nodes take part in the steps")
+            self.say(f"{world} of {max(world, started)} nodes are active")
 
     def begin(self, epoch: int) -> None:
         if self.verbose and epoch > self.epoch:

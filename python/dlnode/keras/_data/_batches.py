@@ -12,7 +12,7 @@ import numpy as np
 from dlnode._data._samples import is_even, size_of
 from dlnode._refusals import SeveralShapes, require
 
-FIRST_SAMPLES = 32  # on which the translation is checked
+FIRST_SAMPLES = 32  # that a source keeps as an example
 
 
 class Batch(NamedTuple):

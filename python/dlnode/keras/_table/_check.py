@@ -20,7 +20,7 @@ from dlnode._run import _job_file
 from dlnode.keras import _variables
 from dlnode.keras._data._batches import Batch, for_layers
 from dlnode.keras._table._check_step import StepCheck, entries_of
-from dlnode.keras._table._differences import has_other_masked_metrics
+from dlnode.keras._table._differences import comparable_logs
 from dlnode.keras._table._questions import ask, values_of
 from dlnode.keras._table._reference import KerasSteps
 from dlnode.keras._versions import REFERENCE
@@ -29,7 +29,8 @@ if TYPE_CHECKING:
     from dlnode.keras._table._job import Translation
 
 _OUTPUTS = "step/outputs.npy"
-_FEWEST_SAMPLES = 4
+_FEWEST_SAMPLES = 2  # which show whether the outputs vary
+_MICROBATCH = 4
 _LEAST_SPREAD = 1e-3  # of the outputs between samples, as a share of their size; with less, agreement shows little
 _SPREAD_TOLERANCE = 0.01  # of a difference, as a share of that spread
 _ROUNDING = 2e-5  # of float32 in a deep network, as a share of the outputs' size
@@ -74,16 +75,15 @@ class _TestCheck:
         self.test_step = steps.test_step()
 
     def begin_job(self) -> None:
-        job = self.t.model_job(path=".") | {"batch": {"global": FEW_SAMPLES, "microbatch": _FEWEST_SAMPLES}}
+        job = self.t.model_job(path=".") | {"batch": {"global": FEW_SAMPLES, "microbatch": _MICROBATCH}}
         (self.directory / _OUTPUTS).unlink(missing_ok=True)  # that of an earlier comparison would count as data
         self.answer = self.pool.submit(ask, self.t, self.directory, job, "eval", f"--outputs={_OUTPUTS}")
 
     def in_keras(self, weights: Arrays) -> tuple[list[Any], Outcome]:
         """Return the outputs, each as a matrix of samples, and the logs that must agree."""
         outputs, logs = self.test_step(weights)
-        keys = ["loss"] if has_other_masked_metrics(self.t) else self.t.objectives.scalars
         matrices = [outputs[output.target].reshape(self.steps.batch.size, -1) for output in self.t.objectives.outputs]
-        return matrices, Outcome(weights, {key: logs[key] for key in keys})
+        return matrices, Outcome(weights, {key: logs[key] for key in comparable_logs(self.t)})
 
     def compare(self, with_logs: bool) -> list[str]:
         """Raise Disagreement unless both sides agree. Return the names of the job's logs."""

@@ -19,6 +19,7 @@ from dlnode._run import _job_file, _rates
 from dlnode._run._tensors import load_arrays
 from dlnode.keras import _optimizer, _private, _schedules, _variables
 from dlnode.keras._table import _optimizers
+from dlnode.keras._table._differences import comparable_logs
 from dlnode.keras._table._questions import ask, values_of
 from dlnode.keras._table._reference import PENALTY, KerasSteps, updated
 from dlnode.keras._variables import Tensor
@@ -49,7 +50,7 @@ class StepCheck:
         def outcome(tensors: Arrays, logs: Arrays) -> Outcome:
             state = before | next_state | {name: tensors[name] for name in self.steps.statistics}
             gradients = {name: tensor for name, tensor in tensors.items() if name.startswith(GRADIENT)}
-            return Outcome(state, {key: logs[key] for key in t.objectives.scalars} | gradients)
+            return Outcome(state, {key: logs[key] for key in comparable_logs(t)} | gradients)
 
         entries = entries_of(t.tensors | self.state)
         reference = Reference(entries, before, lambda state: outcome(*self.train_step(state)), outcome(tensors, logs))

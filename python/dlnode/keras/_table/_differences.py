@@ -61,10 +61,17 @@ def refuse_read_metrics(t: Translation, refusals: Refusals) -> None:
             require(not read, f"its use of {' and '.join(read)} is not supported")
 
 
-def has_other_masked_metrics(t: Translation) -> bool:
-    """Report whether this Keras counts the padding in the metrics of a validation, as it did by mistake before 3.12."""
+def _has_other_masked_metrics(t: Translation) -> bool:
+    """Report whether this Keras counts the padding in its metrics, as it did by mistake before 3.12."""
     has_masked_metrics = any(is_masked(output.tensor) and output.fields["metrics"] for output in t.objectives.outputs)
     return has_masked_metrics and keras_release() < (3, 12)
+
+
+def comparable_logs(t: Translation) -> list[str]:
+    """Return the keys of the logs that must be those of Keras. Its R2Score is inexact for targets that hardly vary."""
+    if _has_other_masked_metrics(t):
+        return ["loss"]
+    return [key for key, metric in t.objectives.trackers.items() if not isinstance(metric, keras.metrics.R2Score)]
 
 
 def warn_of_differences(t: Translation) -> None:
@@ -75,8 +82,8 @@ def warn_of_differences(t: Translation) -> None:
     warn_of_repeated_indices(t.model)
     if backend == "tensorflow":
         _warn_of_tensorflow(t)
-    if has_other_masked_metrics(t):
-        warn("unlike this Keras, dlnode leaves masked timesteps out of the metrics of validation, as Keras 3.12 does")
+    if _has_other_masked_metrics(t):
+        warn("unlike this Keras, dlnode leaves masked timesteps out of the metrics, as Keras 3.12 does")
     if t.callbacks.plateau and t.callbacks.keeps_best(t.callbacks.plateau):
         warn(
             "this Keras compares with the best value that ReduceLROnPlateau has seen in an earlier fit, but dlnode "

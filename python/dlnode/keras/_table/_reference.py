@@ -121,13 +121,16 @@ def updated(optimizer: Any, tensors: dict[str, Tensor], gradients: Arrays) -> Ar
     """Return the values that some weights and their optimizer state would have after an update of these weights."""
     variables = {name: tensor.variable for name, tensor in tensors.items()}
 
-    def update(gradients: Arrays) -> Arrays:
+    def update(before: Arrays, gradients: Arrays) -> Arrays:
+        for name, value in before.items():  # as arguments, so that they are no constants of a compiled function
+            variables[name].assign(value)
         optimizer.apply(list(gradients.values()), [variables[name] for name in gradients])
         return {name: keras.ops.convert_to_tensor(variable) for name, variable in variables.items()}
 
     counters = [variable for variable in optimizer.variables if variable.ndim == 0]
+    arguments = {name: _variables.values(variable) for name, variable in variables.items()}, gradients
     with _keeping([*variables.values(), *counters]):
-        return _prepared(update, (gradients,), is_compilable=True)(gradients)
+        return _prepared(update, arguments, is_compilable=True)(*arguments)
 
 
 @contextlib.contextmanager
@@ -145,17 +148,17 @@ def _prepared(function: Callable[..., Result], example: tuple[Any, ...], is_comp
     """Return a function of nested tensors as one of nested arrays."""
     run: Callable[..., Any] = function
     convert: Callable[[Any], Any] = to_backend
+
+    def tensors(arrays: tuple[Any, ...]) -> Any:
+        return keras.tree.map_structure(lambda array: None if array is None else convert(array), arrays)
+
     if keras.backend.backend() == "jax" and is_compilable:  # faster than compiling each operation
         lowered = importlib.import_module("jax").jit(function).lower(*example)
         run, convert = importlib.import_module("dlnode.keras._quick_jax").compile_in_background(lowered), np.asarray
     if keras.backend.backend() == "tensorflow":  # its losses find more logits in a graph, as in model.fit
-        run = importlib.import_module("tensorflow").function(function, autograph=False)
-
-    def on_arrays(*arguments: Any) -> Result:
-        tensors = keras.tree.map_structure(lambda array: None if array is None else convert(array), arguments)
-        return cast(Result, keras.tree.map_structure(_variables.values, run(*tensors)))
-
-    return on_arrays
+        graph = importlib.import_module("tensorflow").function(function, autograph=False)
+        run = graph.get_concrete_function(*tensors(example))  # a call of `graph` would warn of frequent tracing
+    return lambda *arrays: cast(Result, keras.tree.map_structure(_variables.values, run(*tensors(arrays))))
 
 
 def _differentiate(function: Callable[[Arrays], tuple[Any, Any]], tensors: Arrays) -> tuple[Arrays, Any]:
