@@ -169,7 +169,8 @@ func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 		if l.feed == nil {
 			return nil, errors.New("the job has no feed")
 		}
-		return l.feed.AnswerDurably(ctx, name, r.Offset, r.Length)
+		server := inbox.Server{Store: l.feed, Layout: l.task.FeedLayout()}
+		return server.AnswerDurably(ctx, name, r.Offset, r.Length)
 	}
 	data, err := l.data()
 	if err != nil {

@@ -84,5 +84,5 @@ func (a *agent) answerFeed(ctx context.Context, name string, r rpc.PartRequest) 
 	if a.inbox == nil {
 		return nil, fs.ErrNotExist
 	}
-	return a.inbox.Store().Answer(ctx, name, r.Offset, r.Length)
+	return a.inbox.Server().Answer(ctx, name, r.Offset, r.Length)
 }

@@ -23,6 +23,8 @@ type Inbox struct {
 	wanted atomic.Uint64 // the batch of the latest call of Batch
 	wake   notify.Signal // for Load
 
+	lacking atomic.Pointer[uint64] // a batch that Load has not found in the store; nil once Mirror has taken it
+
 	mu      sync.Mutex
 	blocks  []*batches.Block // the one with the wanted batch and the next one, as far as they are loaded
 	failure error            // of the wanted batch
@@ -36,8 +38,8 @@ func New(store *Store, layout *batches.Layout, next uint64) *Inbox {
 	return in
 }
 
-// Store returns the store, from which other nodes may copy.
-func (in *Inbox) Store() *Store { return in.store }
+// Server returns the server from which other nodes may copy.
+func (in *Inbox) Server() Server { return Server{in.store, in.layout} }
 
 // Peek is like Batch, but returns nil instead of waiting.
 func (in *Inbox) Peek(number uint64) (*batches.Batch, error) {
@@ -76,7 +78,9 @@ func (in *Inbox) Load(ctx context.Context) {
 	for notify.Wait(ctx, in.wake, 0) {
 		for number, isNeeded := in.nextToLoad(); isNeeded && ctx.Err() == nil; number, isNeeded = in.nextToLoad() {
 			block, err := in.load(ctx, number)
-			if !errors.Is(err, fs.ErrNotExist) && !in.accept(number, block, err) {
+			if errors.Is(err, fs.ErrNotExist) {
+				in.lacking.Store(new(number))
+			} else if !in.accept(number, block, err) {
 				break
 			}
 		}
@@ -114,10 +118,10 @@ func (in *Inbox) accept(number uint64, block *batches.Block, err error) bool {
 	switch {
 	case err != nil && number == wanted:
 		in.failure = fmt.Errorf("batch %d of the feed: %w", number, err)
-		// The node's next process copies it again.
+		// A stand-in is deleted, so that the node's next process asks for the block again.
 		// The writer's block must stay, or that process would wait for it forever.
-		if corrupt, ok := errors.AsType[*corruptError](err); ok && in.store.hasCopies() {
-			in.failure = errors.Join(in.failure, files.IgnoreMissing(files.Remove(corrupt.path)))
+		if fault, ok := errors.AsType[*faultError](err); ok && in.store.hasCopies() {
+			in.failure = errors.Join(in.failure, files.IgnoreMissing(files.Remove(fault.path)))
 		}
 	case err != nil:
 	case len(in.blocks) == 0 && block.Has(wanted), len(in.blocks) == 1 && block.Has(in.blocks[0].End):
@@ -140,6 +144,12 @@ func (in *Inbox) Mirror(ctx context.Context, sources func() []Source, log *slog.
 				next = wanted
 			}
 			lastWanted = wanted
+		}
+		if lacking := in.lacking.Swap(nil); lacking != nil { // its copy may have been deleted
+			next = *lacking
+		}
+		if why := in.store.rejected.Swap(nil); why != nil {
+			log.Warn("a copy of a block of the feed is corrupt, and was deleted", "error", *why)
 		}
 		began, before := time.Now(), next
 		var err error

@@ -33,6 +33,8 @@ func write(t *testing.T, s *Store, first, end, keepFrom int) {
 	}
 }
 
+func serve(s *Store) Server { return Server{s, layout} }
+
 // open returns a running inbox.
 func open(t *testing.T, s *Store, sources ...Source) *Inbox {
 	in := New(s, layout, 0)
@@ -82,10 +84,10 @@ func TestEachBlockLeavesTheWriterOnceAndMirrorsDeleteWhatItHasDeleted(t *testing
 		if strings.HasPrefix(name, askBlock) {
 			sent.Add(1)
 		}
-		return writer.AnswerDurably(ctx, name, offset, length)
+		return serve(writer).AnswerDurably(ctx, name, offset, length)
 	}
 	dead := func(context.Context, string, int64, int) ([]byte, error) { return nil, errors.New("refused") }
-	in, mirror := open(t, other, dead, receiver.Answer), Mirror{Store: receiver}
+	in, mirror := open(t, other, dead, serve(receiver).Answer), Mirror{Store: receiver}
 	for first := 0; first < 12; first += 3 {
 		write(t, writer, first, first+3, max(0, first-3))
 		next, err := mirror.CopyNext(t.Context(), client, uint64(max(0, first-3)))
@@ -112,9 +114,15 @@ func TestACorruptBlockIsAnErrorOnceItIsNeededAndOnlyACopyIsDeleted(t *testing.T)
 		t.Fatal(err)
 	}
 	for _, first := range []uint64{0, 2} {
-		if _, err := m.CopyNext(t.Context(), writer.Answer, first); err != nil {
+		if _, err := m.CopyNext(t.Context(), serve(writer).Answer, first); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if _, err := m.Store.Batch(2, layout); !errors.Is(err, fs.ErrNotExist) {
+		t.Fatalf("a corrupt copy gives the error %v", err)
+	}
+	if _, err := m.CopyNext(t.Context(), serve(writer).Answer, 2); err != nil {
+		t.Fatal(err)
 	}
 	for _, s := range []*Store{writer, m.Store} {
 		in := open(t, s)
@@ -146,7 +154,7 @@ func TestAMirrorRejectsFalseAnswers(t *testing.T) {
 			t.Errorf("%s: got the error %v and the blocks %v, want %q", answer, err, kept, want)
 		}
 	}
-	if _, err := NewStore(t.TempDir()).Answer(t.Context(), askBlock+"../ledger.bin", 0, 8); err == nil {
+	if _, err := serve(NewStore(t.TempDir())).Answer(t.Context(), askBlock+"../ledger.bin", 0, 8); err == nil {
 		t.Error("a request for another file was answered")
 	}
 }

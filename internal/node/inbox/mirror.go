@@ -8,89 +8,21 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/data/batches"
-	"github.com/dlnode/dlnode/internal/node/pull"
 	"github.com/dlnode/dlnode/internal/sys/disk"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// The requests that a store answers. Each name is followed by the number of a batch.
-const (
-	askFind  = "find/"  // describes the block that has the batch
-	askAwait = "await/" // likewise, but waits for that block for at most longestAwait
-	askBlock = "block/" // returns a part of the block that begins with the batch
-)
-
-const (
-	longestAwait = 100 * time.Millisecond
-	partBytes    = 4 << 20
-)
-
-// A Source passes a request to [Store.Answer] on another machine.
+// A Source passes a request to [Server.Answer] on another machine.
 type Source func(ctx context.Context, name string, offset int64, length int) ([]byte, error)
 
-// Answer answers the request of a mirror. The error wraps fs.ErrNotExist if the store lacks the batch.
-func (s *Store) Answer(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
-	kind, digits, _ := strings.Cut(name, "/")
-	isPart := 0 <= length && length <= partBytes
-	if ask := kind + "/"; isPart && (ask == askProgram || ask == askProgramBytes) {
-		return s.answerProgram(ask, digits, offset, length)
-	}
-	number, err := strconv.ParseUint(digits, 10, 64)
-	if err != nil || !isPart {
-		return nil, fmt.Errorf("invalid request for %d bytes of %q of the feed", length, name)
-	}
-	var found entry
-	switch kind + "/" {
-	case askBlock:
-		return pull.ReadPart(s.path(number), offset, length)
-	case askFind:
-		found, err = s.find(number)
-	case askAwait:
-		ctx, cancel := context.WithTimeout(ctx, longestAwait)
-		defer cancel()
-		found, err = s.await(ctx, number)
-	default:
-		err = fmt.Errorf("invalid request for %q of the feed", name)
-	}
-	if corrupt, ok := errors.AsType[*corruptError](err); ok && corrupt.path == s.path(number) {
-		// Nobody knows where a block with a corrupt header ends. It is copied as an empty file, which is corrupt too.
-		found, err = entry{Header: batches.Header{First: number, End: number + 1}}, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(found)
-}
-
-// AnswerDurably is Answer for the writer's store. No block leaves that before it is on the disk. After a power failure,
-// the writer could otherwise give new batches the numbers of batches that other machines have trained on.
-func (s *Store) AnswerDurably(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
-	digits, isBlock := strings.CutPrefix(name, askBlock)
-	if first, err := strconv.ParseUint(digits, 10, 64); isBlock && err == nil && offset == 0 {
-		f, err := files.OpenStoredFile(s.path(first), os.O_RDWR, 0)
-		if err != nil {
-			return nil, err
-		}
-		if err := errors.Join(f.Sync(), f.Close(), files.SyncDir(s.dir)); err != nil {
-			return nil, err
-		}
-	}
-	return s.Answer(ctx, name, offset, length)
-}
-
 // A Mirror copies blocks into a store. It is not safe for concurrent use.
-//
-// It also copies a block that is corrupt, or whose programs are. The node that needs the block then fails with the
-// cause, as on the writer's machine. If the copy failed instead, that node would wait forever.
 type Mirror struct {
 	Store *Store
 
-	keptFrom uint64 // all earlier batches are deleted
+	keptFrom  uint64 // all earlier batches are deleted
+	copiedEnd uint64 // the end of the latest block that it has copied
 }
 
 // CopyNext copies the first block after a batch that the store lacks, waiting a moment for it. It returns the batch
@@ -103,6 +35,9 @@ func (m *Mirror) copyNext(ctx context.Context, from Source, ask string, number u
 	if number, err = m.Store.firstMissing(number); err != nil {
 		return number, err
 	}
+	if number < m.copiedEnd { // the earlier copy may have been deleted because it was corrupt
+		ask = askVerify
+	}
 	answer, err := from(ctx, fmt.Sprint(ask, number), 0, 0)
 	if err != nil {
 		return number, files.IgnoreMissing(err)
@@ -111,10 +46,12 @@ func (m *Mirror) copyNext(ctx context.Context, from Source, ask string, number u
 	if json.Unmarshal(answer, &e) != nil || !e.Has(number) || e.KeepFrom > e.First || e.Bytes < 0 {
 		return number, fmt.Errorf("the description of the block of batch %d is invalid", number)
 	}
-	if _, err := m.Store.stat(e.First); errors.Is(err, fs.ErrNotExist) { // the source may share this store
+	own, err := m.Store.stat(e.First) // the source may share this store
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !own.Has(number) {
 		if err := m.copyBlock(ctx, from, e); err != nil {
 			return number, files.IgnoreMissing(err) // the writer has just deleted it
 		}
+		m.copiedEnd = max(m.copiedEnd, e.End)
 	}
 	if e.KeepFrom > m.keptFrom {
 		m.keptFrom = e.KeepFrom
@@ -141,7 +78,9 @@ func (m *Mirror) copyBlock(ctx context.Context, from Source, e entry) (err error
 	if err != nil {
 		return err
 	}
-	if err = download(ctx, f, from, e); err == nil {
+	if e.Fault != "" {
+		_, err = f.Write(encodeStandIn(e))
+	} else if err = download(ctx, f, from, e); err == nil {
 		err = m.copyPrograms(ctx, from, f, e)
 	}
 	if err := errors.Join(err, f.Close()); err != nil {

@@ -52,8 +52,8 @@ func (s *Store) answerProgram(ask, digits string, offset int64, length int) ([]b
 	return strconv.AppendInt(nil, info.Size(), 10), nil
 }
 
-// copyPrograms copies the programs of a downloaded block, unless the store has them intact. It verifies nothing,
-// and omits what the source lacks.
+// copyPrograms copies the programs of a downloaded block, unless the store has them intact. It stops at the first
+// one that the source lacks or has corrupt: the block is then rejected when it is read.
 func (m *Mirror) copyPrograms(ctx context.Context, from Source, block *os.File, e entry) error {
 	names, _, err := e.ListedPrograms(block, e.Bytes)
 	if err != nil && !errors.Is(err, batches.ErrInvalidList) {
@@ -64,10 +64,10 @@ func (m *Mirror) copyPrograms(ctx context.Context, from Source, block *os.File, 
 			continue
 		}
 		text, err := downloadProgram(ctx, from, name)
-		if err == nil {
-			err = files.Replace(m.Store.programPath(name), text)
+		if err != nil || batches.HashOfProgram(string(text)) != name {
+			return files.IgnoreMissing(err)
 		}
-		if files.IgnoreMissing(err) != nil {
+		if err := files.Replace(m.Store.programPath(name), text); err != nil {
 			return err
 		}
 	}

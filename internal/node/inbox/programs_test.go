@@ -2,12 +2,13 @@ package inbox
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
@@ -41,7 +42,7 @@ func TestAProgramIsCopiedOnce(t *testing.T) {
 		if strings.HasPrefix(name, askProgram) {
 			copies++
 		}
-		return writer.Answer(ctx, name, offset, length)
+		return serve(writer).Answer(ctx, name, offset, length)
 	}
 	for number := range uint64(feed.Len()) {
 		if next, err := m.CopyNext(t.Context(), from, number); err != nil || next != number+1 {
@@ -60,40 +61,23 @@ func TestAProgramIsCopiedOnce(t *testing.T) {
 	}
 }
 
-func TestACorruptFeedGivesAnErrorOnEachMachine(t *testing.T) {
+func TestTheCopyStopsAtTheFirstMissingProgram(t *testing.T) {
 	t.Parallel()
-	truncate := func(path string) error { return os.Truncate(path, 7) }
-	extend := func(path string) error {
-		data, err := os.ReadFile(path)
-		return errors.Join(err, os.WriteFile(path, append(data, 0xff), 0o600))
+	writer, feed := writeTensorFeed(t)
+	block := feed.Block(0, 1)
+	binary.LittleEndian.PutUint32(block[len(block)-4:], uint32(len(block)-batches.HeaderBytes-4)/32)
+	if err := os.WriteFile(writer.path(0), block, 0o600); err != nil {
+		t.Fatal(err)
 	}
-	for _, c := range []struct {
-		files   string
-		corrupt func(path string) error
-		want    string
-	}{
-		{"*.program", os.Remove, "is missing"},
-		{"*.program", truncate, "does not match its hash"},
-		{"*.block", extend, "its list of programs is invalid"},
-		{"*.block", truncate, "it is not a block"},
-	} {
-		writer, _ := writeTensorFeed(t)
-		paths, err := filepath.Glob(filepath.Join(writer.dir, c.files))
-		for _, path := range paths {
-			err = errors.Join(err, c.corrupt(path))
+	requests := 0
+	from := func(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
+		if strings.HasPrefix(name, askProgramBytes) {
+			requests++
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		m := Mirror{Store: NewStore(t.TempDir())}
-		for number := uint64(0); err == nil; number++ {
-			if next, err := m.CopyNext(t.Context(), writer.Answer, number); err != nil || next != number+1 {
-				t.Fatalf("%s: block %d is not copied: %v", c.want, number, err)
-			}
-			_, err = m.Store.Batch(number, layout)
-		}
-		if !strings.Contains(err.Error(), c.want) {
-			t.Errorf("got the error %v, want %q", err, c.want)
-		}
+		return serve(writer).Answer(ctx, name, offset, length)
+	}
+	m := Mirror{Store: NewStore(t.TempDir())}
+	if _, err := m.CopyNext(t.Context(), from, 0); err != nil || requests != 1 {
+		t.Errorf("a corrupt count has caused %d requests for programs: %v", requests, err)
 	}
 }

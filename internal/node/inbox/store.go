@@ -32,6 +32,8 @@ type Store struct {
 	dir   string
 	end   atomic.Uint64    // of the latest block that was found, where the next one is certain to begin
 	added notify.Broadcast // by this process
+
+	rejected atomic.Pointer[string] // why the latest copy was deleted; nil once that is logged
 }
 
 // NewStore returns the store that belongs to a directory of checkpoints. It writes nothing.
@@ -64,20 +66,12 @@ func (s *Store) list() (firsts []uint64, err error) {
 type entry struct {
 	batches.Header
 	Bytes int64
+	Fault string `json:",omitempty"` // the text of a faultError, if a Server has found one
 }
 
 // stat describes the block that begins with a batch.
 func (s *Store) stat(first uint64) (entry, error) {
-	f, err := files.OpenStored(s.path(first))
-	if err != nil {
-		return entry{}, err
-	}
-	defer f.Close() // only read from
-	info, err := f.Stat()
-	if err != nil {
-		return entry{}, err
-	}
-	start, err := io.ReadAll(io.LimitReader(f, int64(batches.HeaderBytes)))
+	start, size, err := readStart(s.path(first))
 	if err != nil {
 		return entry{}, err
 	}
@@ -86,21 +80,28 @@ func (s *Store) stat(first uint64) (entry, error) {
 		err = fmt.Errorf("it begins with batch %d", header.First)
 	}
 	if err != nil {
-		return entry{}, &corruptError{f.Name(), err}
+		return entry{}, s.reject(first, err)
 	}
 	if header.End > s.end.Load() { // a lost race costs only a listing
 		s.end.Store(header.End)
 	}
-	return entry{header, info.Size()}, nil
+	return entry{Header: header, Bytes: size}, nil
 }
 
-// A corruptError reports a block that cannot be used.
-type corruptError struct {
-	path  string
-	cause error
+// readStart returns the bytes in which a block has its header, and the size of the block.
+func readStart(path string) (start []byte, size int64, err error) {
+	f, err := files.OpenStored(path)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer f.Close() // only read from
+	info, err := f.Stat()
+	if err != nil {
+		return nil, 0, err
+	}
+	start, err = io.ReadAll(io.LimitReader(f, int64(batches.HeaderBytes)))
+	return start, info.Size(), err
 }
-
-func (e *corruptError) Error() string { return fmt.Sprintf("%s is invalid: %v", e.path, e.cause) }
 
 // find describes the block that has a batch. The error wraps fs.ErrNotExist if there is none.
 func (s *Store) find(number uint64) (entry, error) {
@@ -172,6 +173,9 @@ func (s *Store) read(e entry, layout *batches.Layout) (*batches.Block, error) {
 	if err != nil {
 		return nil, err
 	}
+	if fault, isStandIn := decodeStandIn(data); isStandIn {
+		return nil, &faultError{s.path(e.First), fault}
+	}
 	block, err := batches.Decode(data, layout)
 	if err == nil && block.Header != e.Header {
 		err = errors.New("it has changed while it was read")
@@ -180,7 +184,7 @@ func (s *Store) read(e entry, layout *batches.Layout) (*batches.Block, error) {
 		err = block.SetPrograms(s.readProgram)
 	}
 	if err != nil {
-		return nil, &corruptError{s.path(e.First), err}
+		return nil, s.reject(e.First, err)
 	}
 	return block, nil
 }
