@@ -211,7 +211,10 @@ func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 	}
 	if t.messages.hasFurtherSteps { // these bounds allocate nothing
 		const mostValues = traced.MaxMessageBytes / 4
-		c.MaxElements, c.MaxHeader = max(c.MaxElements, 2*mostValues), math.MaxInt32
+		// MaxMessageBytes counts a short sum once, but each microbatch sends its part as it is.
+		shortSums := int64(t.trainer.mostMicrobatches(t)) * int64(sentBytes(exchangeSize{Values: LargeExchange}))
+		c.MaxElements = max(c.MaxElements, 2*mostValues)
+		c.MaxHeader = int(min(int64(c.MaxHeader)+traced.MaxMessageBytes+shortSums, math.MaxInt32))
 	}
 	return c
 }

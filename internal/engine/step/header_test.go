@@ -5,6 +5,8 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/engine/traced"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
 func TestLongestHeader(t *testing.T) {
@@ -25,5 +27,19 @@ func TestLongestHeader(t *testing.T) {
 	}
 	if c := WithSizes(task, allreduce.Config{}); c.MaxElements != task.Model.NumParams() || c.MaxHeader != longest {
 		t.Errorf("%d elements and headers of %d bytes, want %d and %d", c.MaxElements, c.MaxHeader, task.Model.NumParams(), longest)
+	}
+}
+
+func TestTheHeadersOfAFedProgramHaveRoomForTheLargestMessageAndLittleMore(t *testing.T) {
+	task, err := openTraced(t, testjobs.Traced{Fed: true, Epochs: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	microbatches := task.trainer.mostMicrobatches(task)
+	gathered := (traced.MaxMessageBytes - 4*LargeExchange) / microbatches
+	largest := exchangeSize{Values: LargeExchange, GatheredBytes: gathered}
+	least := exchangeLabelLen + microbatches*sentBytes(largest)
+	if got := WithSizes(task, allreduce.Config{}).MaxHeader; got < least || got > least+1<<20 {
+		t.Errorf("a header may have %d bytes, and the largest message has %d", got, least)
 	}
 }

@@ -99,6 +99,8 @@ func CarriedLen(t *Task, a *Attempt) int { return t.trainer.carriedLen(a) }
 
 // MaxCarriedLen returns an upper bound of [CarriedLen].
 func MaxCarriedLen(t *Task) int {
+	// traced.MaxMessageBytes does not bound it: a step may carry the results of many exchanges, and values that each
+	// node computes from them.
 	if t.messages.hasFurtherSteps {
 		return math.MaxInt32
 	}
