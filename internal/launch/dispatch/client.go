@@ -41,6 +41,8 @@ type client struct {
 	ended    *report.Result // of the node that has come furthest; nil if no node has ended
 	vanished bool           // as in Fetched
 
+	rollCall rollCall
+
 	began   time.Time
 	updates chan func() // from other goroutines
 	helpers sync.WaitGroup

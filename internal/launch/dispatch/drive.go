@@ -56,9 +56,11 @@ func (c *client) loop(ctx context.Context, tick func(context.Context) error) (la
 				return last, err
 			}
 		}
-		actions, err := c.decide(time.Now())
-		if err != nil {
-			return last, err
+		var actions []steer.Action
+		if now := time.Now(); !c.awaitsRollCall(now) {
+			if actions, err = c.decide(now); err != nil {
+				return last, err
+			}
 		}
 		for _, a := range actions {
 			if a.Verb == steer.Remove || a.Verb == steer.Leave {

@@ -137,7 +137,7 @@ func (c *client) disconnected(m *machine, err error) {
 	switch {
 	case isPending:
 		c.log.Info("waiting for " + m.Name + ": " + m.named)
-	case m.Unlisted || !c.steering.Training():
+	case m.Unlisted || !c.steering.Training() || !c.rollCall.began.IsZero():
 		c.log.Info(m.Name + " does not answer: " + m.named)
 	default:
 		c.log.Warn(m.Name + " is left out until it answers: " + m.named)
