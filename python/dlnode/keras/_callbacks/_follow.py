@@ -40,6 +40,7 @@ class Follower:
         self.states = States(run.path, self.history)
         self.batches = BatchLogs(t, run.optimizer_step, hooks, self._load_step, self.progress.say)
         self.epochs = EpochCallbacks(t, run, self.history, hooks, self.progress, self.batches, self._show_batches)
+        self.end: _events.End | None = None  # once the program has reported it
         self.feeder: Feeder | None = None
         if t.request.fed_kinds:
             feed = feed_of(t, run)
@@ -128,13 +129,12 @@ class Follower:
             return
         self.progress.say("stopping, and saving the state")
         try:
-            self._load_saved(events.stop(self._show))
+            self._load_saved(events.stop(self._show) or self.end)
         except ProgramError as failure:  # the caller gets the first error
             self.progress.say(str(failure))
 
     def _follow(self, events: Events) -> Json:
         """Return the checkpoint that the model gets, and its hash."""
-        end = None
         for event in events.read(self._feed if self.feeder else None):
             if isinstance(event, _events.Message):
                 self._show(event)
@@ -147,11 +147,12 @@ class Follower:
             elif isinstance(event, _events.EpochState) and (ending := self._epoch_state(event.path, events)):
                 return ending
             elif isinstance(event, _events.End):
-                end = event
+                self.end = event
             self._show_batches()
             if isinstance(event, _events.Progress) and self.feeder:
                 if self.feeder.has_run_dry(event.report["step"], self.epochs.ended):
                     return self._end_without_data(self.feeder, events)
+        end = self.end
         if not end or not end.is_finished:
             self._load_saved(end)
             raise ProgramError("the run was stopped before its end")
