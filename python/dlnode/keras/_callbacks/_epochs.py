@@ -168,12 +168,19 @@ class EpochCallbacks:
         """Show the epochs of an earlier process, whose weights are gone, to the callbacks that read only logs."""
         for epoch in history[self.ended :]:
             self._end(self._as_report(epoch), is_observed=False)
-            for saver in self.callbacks.observers:  # a worse model must not replace the best one
-                if isinstance(saver, keras.callbacks.ModelCheckpoint) and saver.monitor in self.logs:
-                    path = _private.checkpoint_path(saver, self.numbers[self.ended - 1], self.logs)
-                    if Path(path).exists():
-                        known = [value for value in (saver.best, self.logs[saver.monitor]) if value is not None]
-                        saver.best = min(known) if minimizes(saver) else max(known)
+            for callback in self.callbacks.observers:
+                self._recall_best(callback)
+
+    def _recall_best(self, saver: Any) -> None:
+        """Tell a callback that saves the best model of an earlier process's epoch, so that no worse one replaces it."""
+        if isinstance(saver, keras.callbacks.ModelCheckpoint) and saver.monitor in self.logs:
+            if Path(_private.checkpoint_path(saver, self.numbers[self.ended - 1], self.logs)).exists():
+                known = [value for value in (saver.best, self.logs[saver.monitor]) if value is not None]
+                saver.best = min(known) if minimizes(saver) else max(known)
+        elif _is_tuners_saver(saver) and saver.objective.has_value(self.logs) and Path(saver.filepath).exists():
+            value = saver.objective.get_value(self.logs)
+            if saver.objective.better_than(value, saver.best_value):
+                saver.best_value = value
 
     def _logs(self, report: Json) -> dict[str, Any]:
         return self.training_logs(report) | {f"val_{key}": log for key, log in self._validation_logs(report).items()}
@@ -288,6 +295,10 @@ class EpochCallbacks:
                 hooks.watch.remember_model()
         is_altered = not self.is_altered and hooks.watch.values and _changes.WEIGHTS in hooks.watch.model_changes()
         self.callbacks.history.model_sha256 = self.weights.settle_final(result, None if is_altered else sha256)
+
+
+def _is_tuners_saver(callback: Any) -> bool:
+    return type(callback).__name__ == "SaveBestEpoch" and type(callback).__module__.startswith("keras_tuner.")
 
 
 def _differs(key: str, given: Json, logs: Json) -> bool:
