@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import argparse
 import collections
 import contextlib
 import hashlib
 import itertools
+import math
 import numbers
 import os
 import types
+import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,6 +26,11 @@ _PART_BYTES = 32 << 20  # of the files that one part names, which are read; furt
 _FILE_BYTES = 256 << 20  # the same for all parts
 _CHUNK_BYTES = 4 << 20
 _LONGEST_SETTING = 16  # a longer list of numbers counts as an array
+_LONGEST_WALKED = 1000  # a longer dictionary of scalars counts as one setting
+
+# The limits of `changeable_values`, which runs in each epoch.
+_MOST_WATCHED_PARTS = 10_000
+_MOST_WATCHED_NUMBERS = 1 << 21  # in one array
 
 # The objects of a library are followed only if their modules begin like these. Others hold graphs, locks and models.
 _DATA_MODULES = (
@@ -59,14 +67,16 @@ def fingerprint(thing: Any, files: Files | None = None) -> Fingerprint:
     """Without `files`, the name of a file is only a text."""
     settings, code, hashes = [], [], {}
     arrays: dict[str, _Rows] = {}
-    for path, value, array in _described(thing):
+    parts = list(_parts(thing))
+    unread = _unread_options(parts)
+    for path, value, array in _described(parts):
         if isinstance(value, types.CodeType):
             code.append(_instructions(value))
         elif array is not None and array.size > 1:
             arrays[f"{len(arrays)} {path}"] = _Rows(array)
         elif (setting := _setting(value) if array is None else ascii(array.tolist())) is not None:
             settings.append((path, setting))
-        if files and (hashed := files.digest(_texts(value, array))):
+        if files and path not in unread and (hashed := files.digest(_texts(value, array))):
             hashes[path] = hashed
     contents = digest(*sorted(rows.unordered for rows in arrays.values())) if arrays else ""
     order = digest(*(rows.hashes for rows in arrays.values()))
@@ -105,17 +115,34 @@ def texts_in(thing: Any) -> set[str]:
 def changeable_values(thing: Any, changer: Any) -> dict[str, str]:
     """Return comparable forms of an object's scalars, and of the arrays that another one reaches too, by their paths.
 
-    The order of an array's rows does not count.
+    The order of an array's rows does not count, nor do a generator's own variables, which any reader advances.
+    Of a large container or array, only the size counts.
     """
-    reached = {id(part.value): part.value for part in _parts(changer)}
+    parts = _watched_parts(thing)
+    reached = {id(part.value): part.value for part in _watched_parts(changer)}
+    generators = [part.value for part in parts if isinstance(part.value, types.GeneratorType)]
+    cursors = {f"{name} of {each.__qualname__}" for each in generators for name in each.gi_code.co_varnames}
     values = {}
-    for path, value, *_ in _parts(thing):
+    for path, value, *_ in (part for part in parts if part.path not in cursors):
         if is_scalar(value):
             values[path] = digest(value)
-        elif id(value) in reached and _is_array(value):
-            array = _as_array(value)
-            values[path] = _Rows(array).unordered if array.size > 1 else digest(array)
+        elif id(value) in reached and (_is_long(value) or _is_array(value)):
+            values[path] = _watched_form(value)
     return values
+
+
+def _watched_parts(thing: Any) -> list[Part]:
+    walk = Walk(lambda value: not _is_long(value) and _is_followed(value), _is_omitted)
+    return list(itertools.islice(walk.parts(Part("", thing)), _MOST_WATCHED_PARTS))
+
+
+def _watched_form(value: Any) -> str:
+    if _is_long(value) or math.prod(getattr(value, "shape", ())) > _MOST_WATCHED_NUMBERS:
+        return digest(len(value))
+    array = _as_array(value)
+    if array.dtype.kind in "OSU" and array.size > _LONGEST_WALKED:
+        return digest(len(array))
+    return _Rows(array).unordered if array.size > 1 else digest(array)
 
 
 # The parts of an object
@@ -125,9 +152,18 @@ def _parts(thing: Any) -> Iterator[Part]:
     return Walk(_is_followed, _is_omitted).parts(Part("", thing))
 
 
-def _described(thing: Any) -> Iterator[tuple[str, Any, Any]]:
+def _unread_options(parts: list[Part]) -> set[str]:
+    """Return the paths of the options that the user's code does not name, such as `args.out_dir` in a dataset."""
+    codes = [part.value for part in parts if isinstance(part.value, types.CodeType)]
+    named = {name for code in codes for name in (*code.co_names, *code.co_consts) if isinstance(name, str)}
+    kinds = argparse.Namespace, types.SimpleNamespace
+    holders = (part for part in parts if isinstance(part.value, kinds))
+    return {f"{part.path}.{name}" for part in holders for name in vars(part.value).keys() - named}
+
+
+def _described(parts: list[Part]) -> Iterator[tuple[str, Any, Any]]:
     """Yield the path and the value of each part, and its array if it has one. A repeated part has its first path."""
-    for path, value, _, first_path in _parts(thing):
+    for path, value, _, first_path in parts:
         if first_path is None:
             yield path, value, _as_array(value) if _is_array(value) else None
         elif not isinstance(value, (type, types.FunctionType)):
@@ -143,6 +179,8 @@ def _setting(value: Any) -> str | None:
         return value.__qualname__
     if isinstance(value, (types.BuiltinFunctionType, np.ufunc)):
         return value.__name__
+    if _is_lookup(value):
+        return digest(value)
     return ascii(value) if is_scalar(value) or isinstance(value, _Repeated) else None
 
 
@@ -152,8 +190,17 @@ def _instructions(code: types.CodeType) -> Any:
     return code.co_code, code.co_names, [sorted(map(ascii, c)) if isinstance(c, frozenset) else c for c in constants]
 
 
+def _is_long(thing: Any) -> bool:
+    return isinstance(thing, (dict, list, tuple, set, frozenset, collections.deque)) and len(thing) > _LONGEST_WALKED
+
+
+def _is_lookup(thing: Any) -> bool:
+    """Report whether an object is a long dictionary of scalars, such as the labels by the names of the samples."""
+    return isinstance(thing, dict) and _is_long(thing) and _are_fields(thing) and _are_fields(thing.values())
+
+
 def _is_followed(thing: Any) -> bool:
-    if _is_array(thing):
+    if _is_array(thing) or _is_lookup(thing):
         return False
     modules = [str(base.__module__) for base in type(thing).__mro__]
     if any(module in _MODEL_MODULES for module in modules):
@@ -177,7 +224,7 @@ def _is_array(thing: Any) -> bool:
     library, name = str(type(thing).__module__).partition(".")[0], type(thing).__name__
     if isinstance(thing, (list, set, frozenset)):
         is_setting = len(thing) <= _LONGEST_SETTING and all(isinstance(item, numbers.Number) for item in thing)
-        return not is_setting and all(map(_is_row, thing))
+        return not is_setting and (_are_fields(thing) or all(_are_fields(_fields(row)) for row in thing))
     if name == "EagerTensor":
         return thing.dtype.name not in ("variant", "resource")
     if name == "ArrayImpl":
@@ -189,6 +236,8 @@ def _is_array(thing: Any) -> bool:
 def _as_array(thing: Any) -> Any:
     if place := _place_in_file(thing):  # it may exceed the memory
         return np.array([place], object)
+    if isinstance(thing, list) and set(map(type, thing)) in ({int}, {float}):
+        return np.array(thing)
     if isinstance(thing, (list, set, frozenset)):
         return np.fromiter(thing if isinstance(thing, list) else sorted(thing, key=ascii), object, len(thing))
     if hasattr(thing, "detach"):
@@ -213,9 +262,9 @@ def _is_text(value: Any) -> bool:
     return isinstance(value, (str, bytes, os.PathLike))
 
 
-def _is_row(value: Any) -> bool:
-    """Report whether a value is a scalar, or a record of scalars such as a file name with its label."""
-    return all(_is_text(field) or isinstance(field, numbers.Number) for field in _fields(value))
+def _are_fields(values: Iterable[Any]) -> bool:
+    """Report whether some values are all texts or numbers, as in a record of a file name and its label."""
+    return all(issubclass(kind, (str, bytes, os.PathLike, numbers.Number)) for kind in set(map(type, values)))
 
 
 def _fields(row: Any) -> Iterable[Any]:
@@ -232,8 +281,11 @@ class _Rows:
     def __init__(self, array: Any) -> None:
         self.hashes = _hashes_of_objects(array) if array.dtype.hasobject else _hashes_of_numbers(array)
         self.unordered = digest(str(array.dtype), array.shape, np.sort(self.hashes))
-        is_integer = array.ndim == 1 and isinstance(array[0], numbers.Integral)
-        self.are_indices = is_integer and len(np.unique(self.hashes)) == len(array)
+        self.are_integers = array.ndim == 1 and isinstance(array[0], numbers.Integral)
+
+    @property
+    def are_indices(self) -> bool:
+        return self.are_integers and bool(np.diff(np.sort(self.hashes)).all())
 
 
 def _samples(arrays: dict[str, _Rows]) -> str:
@@ -246,6 +298,9 @@ def _samples(arrays: dict[str, _Rows]) -> str:
 
 
 def _hashes_of_objects(array: Any) -> Any:
+    if array.ndim == 1 and set(map(type, array)) in ({str}, {bytes}):  # many file names, for which this is faster
+        texts = (text if isinstance(text, bytes) else text.encode(errors="surrogatepass") for text in array)
+        return np.fromiter((zlib.crc32(text) << 32 | zlib.adler32(text) for text in texts), "<u8", len(array))
     rows = (ascii([_plain(value) for value in row]).encode() for row in array.reshape(len(array), -1).tolist())
     return np.frombuffer(b"".join(hashlib.blake2b(row, digest_size=8).digest() for row in rows), "<u8")
 
@@ -278,6 +333,8 @@ def _plain(value: Any) -> Any:
 
 def _texts(value: Any, array: Any) -> list[str]:
     """Return the texts of a part that may name files. In a table, its first row shows which columns have such."""
+    if _is_lookup(value):
+        array = np.fromiter(value.values(), object, len(value))
     if array is None or not array.size or array.dtype.kind not in "OSU":
         return [os.fsdecode(value)] if isinstance(value, (str, os.PathLike)) else []
     rows = np.atleast_1d(array)
@@ -287,6 +344,8 @@ def _texts(value: Any, array: Any) -> list[str]:
         return [field for cell in row for field in _fields(cell)]
 
     columns = [index for index, field in enumerate(fields(rows[0])) if _is_text(field) and _is_path(field)]
+    if columns and rows.shape[1] == 1 and _are_fields(rows[:, 0]):
+        return sorted(map(os.fsdecode, filter(_is_text, rows[:, 0])))
     cells = (row[index] for row in map(fields, rows if columns else ()) for index in columns if index < len(row))
     return sorted(map(os.fsdecode, filter(_is_text, cells)))
 

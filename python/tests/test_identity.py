@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import runpy
+import time
 import types
 from collections.abc import Iterator
 from dataclasses import replace
@@ -16,7 +18,7 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import fit, flat, floats, hash_of, regression, stack
-from dlnode._fingerprint import Files, fingerprint, names_in
+from dlnode._fingerprint import Files, changeable_values, fingerprint, names_in
 from dlnode._run import _workspace
 from dlnode.keras._runs._identity import _chosen_state
 from keras import callbacks, layers
@@ -119,6 +121,73 @@ def test_a_resumed_fit_needs_what_hooks_have_changed_in_fed_data(follows_epoch: 
         train(2)
     with contextlib.nullcontext() if follows_epoch else pytest.raises(RuntimeError, match="changed x.sign"):
         train(9)
+
+
+@pytest.mark.parametrize("is_generator", [False, True])
+def test_a_callback_that_only_reads_fed_data_lets_the_fit_resume(is_generator: bool, tmp_path: Path) -> None:
+    class Counting(Batches):
+        def __getitem__(self, index: int) -> Any:
+            self.epochs += 1
+            return super().__getitem__(index)
+
+    def batches() -> Iterator[Any]:
+        for index in itertools.count():
+            yield x[index % 4 :: 4], y[index % 4 :: 4]
+
+    def train(last: int) -> None:
+        def end(epoch: int, logs: Any) -> Any:
+            return next(data) if is_generator else data[0], 1 / (last - epoch)
+
+        data = batches() if is_generator else Counting(x, y)
+        hooks = [callbacks.LambdaCallback(on_epoch_end=end)]
+        fit(regression()[0], data, steps_per_epoch=3, epochs=4, callbacks=hooks, dir=tmp_path)
+
+    _, x, y = regression()
+    with pytest.raises(ZeroDivisionError):
+        train(2)
+    train(9)
+    assert count_runs(tmp_path) == 1
+
+
+def test_an_unseeded_script_gets_back_to_its_second_stage(tmp_path: Path, monkeypatch: Any, capsys: Any) -> None:
+    def script(last: int) -> None:
+        keras.backend.clear_session(free_memory=False)  # it forgets the seed
+        monkeypatch.setattr(_workspace, "_completed", [])
+        model, order = stack((3,), layers.Dense(1)), np.random.default_rng(last).permutation(len(x))
+        data, timer = Batches(x[order], y[order]), callbacks.LambdaCallback()
+        data.args, timer.began = types.SimpleNamespace(out_dir=str(tmp_path)), time.time()
+        saver = callbacks.ModelCheckpoint(tmp_path / "{epoch}.weights.h5", save_weights_only=True)
+        fit(model, data, epochs=2, callbacks=[saver, timer, callbacks.CSVLogger(log)], dir=tmp_path / "runs")
+        failing = callbacks.LambdaCallback(on_epoch_end=lambda epoch, logs: 1 / (last - epoch))
+        fit(model, x, y, epochs=4, callbacks=[saver, failing], dir=tmp_path / "runs")
+
+    (_, x, y), log = regression(), tmp_path / "log.csv"
+    (tmp_path / "args.txt").write_text("written before the first fit")
+    with pytest.raises(ZeroDivisionError):
+        script(1)
+    log.unlink()
+    script(9)
+    assert "has no copy of" in capsys.readouterr().err
+    assert count_runs(tmp_path / "runs") == 2
+
+
+def test_a_seeded_pipeline_that_augments_in_parallel_resumes(tmp_path: Path) -> None:
+    def dataset(seed: int) -> Any:
+        """Another seed of the operation stands for another timing of the threads."""
+        noise = tf.function(lambda: tf.random.normal([3], seed=seed)).get_concrete_function()
+        rows = tf.data.Dataset.from_tensor_slices((x, y))
+        return rows.map(lambda x, y: (x + noise(), y), num_parallel_calls=tf.data.AUTOTUNE).batch(10)
+
+    _, x, y = regression()
+    interrupt(regression()[0], dataset(1), dir=tmp_path)
+    fit(regression()[0], dataset(2), epochs=9, dir=tmp_path)
+    assert count_runs(tmp_path) == 1
+
+
+def test_a_long_dictionary_identifies_a_source_but_is_not_walked_in_each_epoch() -> None:
+    labels = {f"{index}.png": index % 2 for index in range(2000)}
+    assert fingerprint(labels) != fingerprint(labels | {"1999.png": 0})
+    assert len(changeable_values(labels, labels)) == 1
 
 
 def test_each_fit_of_an_unseeded_script_resumes_with_its_own_file(tmp_path: Path, monkeypatch: Any) -> None:

@@ -22,6 +22,8 @@ class FedChanges:
     def __init__(self, request: Request, run: Path, changed: dict[str, str]) -> None:
         self.request, self.changed = request, changed
         self.file = EpochFile(run / "fed-changes.jsonl")
+        self.left = self._values()  # as the hooks have last left them
+        self.cursors: set[str] = set()  # the paths that reading changes, so also a callback that only reads
 
     def _values(self) -> dict[str, str]:
         callbacks = self.request.callbacks
@@ -33,19 +35,29 @@ class FedChanges:
     @contextlib.contextmanager
     def noting(self, epoch: int, is_observed: bool) -> Iterator[None]:
         """Record the changes of a block that ends an epoch and begins the next one."""
-        before = self._values() if is_observed else {}
+        if not is_observed:
+            yield
+            return
+        before = self._values()
+        self.cursors.update(_differences(self.left, before))
         yield
-        after = self._values() if is_observed else {}
-        self.changed.update({path: value for path, value in after.items() if before.get(path, value) != value})
-        if after and self.changed:
+        self.left = self._values()
+        self.changed.update(_differences(before, self.left))
+        for path in self.cursors:
+            self.changed.pop(path, None)
+        if self.left and self.changed:
             self.file.append({"epoch": epoch, "changed": dict(self.changed)})
 
     def require_repeated(self, epoch: int) -> None:
         """Raise an error unless the data is as the hooks had left it when an epoch began in an earlier process."""
+        self.left = self._values()
         wanted = self.file.epochs.get(epoch - 1, {}).get("changed")
         if not wanted or self.request.same_data:
             return
         self.changed.update(wanted)
-        present = self._values()
-        if missing := [path for path, value in wanted.items() if present.get(path) != value]:
+        if missing := [path for path, value in wanted.items() if self.left.get(path) != value]:
             raise RuntimeError(_MISSING.format(missing[0], self.request.epochs.numbers[epoch - 1] + 1))
+
+
+def _differences(before: dict[str, str], after: dict[str, str]) -> dict[str, str]:
+    return {path: value for path, value in after.items() if before.get(path, value) != value}

@@ -24,6 +24,7 @@ from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _private, _variables
 from dlnode.keras._arguments import Data, Request
 from dlnode.keras._converted import Converted
+from dlnode.keras._data import _tf_data
 from dlnode.keras._data._batches import are_arrays
 
 # A source may be random if it has such a name or class. `set_random_seed` does not reach the second kind.
@@ -137,10 +138,12 @@ class Identity:
             return Match.OTHER if differing else Match.UNKNOWN
         assert data.source
         is_identified = new["files"] or new["length"] > data.source.batch_size
-        return Match.ALIKE if is_identified and differing <= (set() if is_finished else {"order"}) else Match.UNKNOWN
+        return Match.ALIKE if is_identified and differing <= {"order"} else Match.UNKNOWN
 
     def _may_be_random(self, data: Data) -> bool:
         """Report whether chance could explain another first batch."""
+        if _tf_data.is_dataset(data.given.x) and _depends_on_timing(data.given.x):
+            return True
         return any(map(_UNSEEDED.fullmatch if self.is_seeded else _RANDOM.search, names_in(data.given.x)))
 
     def may_repeat(self, run: Run) -> bool:
@@ -150,6 +153,16 @@ class Identity:
         """
         has_start = run.given is not None and run.given.get("state", self.state) == self.state
         return has_start and (self.is_seeded or not run.was_returned)
+
+
+def _depends_on_timing(stage: Any) -> bool:
+    """Report whether the threads of a tf.data.Dataset may decide its order, or which sample gets a random number."""
+    name = type(stage).__name__
+    if "Parallel" in name:
+        is_unordered = "Interleave" in name or vars(stage).get("_deterministic") == "false"
+        if is_unordered or _tf_data.why_changing(stage):
+            return True
+    return stage.options().deterministic is False or any(map(_depends_on_timing, _private.dataset_inputs(stage)))
 
 
 def _as_object(data: Data, source: Fingerprint | None) -> str:
