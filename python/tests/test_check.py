@@ -293,10 +293,10 @@ def test_jax_selects_by_a_mask_and_reduces_precision() -> None:
 
 @needs_jax
 def test_an_option_that_xla_lacks_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    from dlnode.keras import _quick_jax
+    from dlnode.keras import _jax_reference
 
-    monkeypatch.setattr(_quick_jax, "_OPTIONS", {"xla_backend_optimization_level": 0, "xla_removed": True})
-    assert _quick_jax.known_options.__wrapped__() == {"xla_backend_optimization_level": 0}
+    monkeypatch.setattr(_jax_reference, "_QUICK_OPTIONS", {"xla_backend_optimization_level": 0, "xla_removed": True})
+    assert _jax_reference.known_options.__wrapped__() == {"xla_backend_optimization_level": 0}
 
 
 @needs_jax

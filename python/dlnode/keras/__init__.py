@@ -15,6 +15,7 @@ calls the other modules in this order:
       _converted                what the rest of a fit needs of either
       _table/                   the model as layers of a job
       _traced/                  its steps as a tensor program, if the table refuses it
+      _jax_reference/           how the checks of both run a step of JAX
     _runs/                    the run that the fit begins, resumes or repeats; `load`
     _announcements            what the user is told
     _callbacks/               the events of the run, its epochs and its result

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
+import gc
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 import keras
@@ -62,6 +64,18 @@ def choose(
             _opening.feed_instead(request.data[need.is_validation], need.reason)
 
 
+@contextlib.contextmanager
+def _without_collections() -> Iterator[None]:
+    """Pause the garbage collector, which a trace would make search all objects of the frameworks many times."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
 def _translated(
     request: Request, sizing: Sizing, workspace: Callable[[], Workspace], found: Refusals
 ) -> tuple[Converted | None, str]:
@@ -70,7 +84,7 @@ def _translated(
     general.parts, general.errors = list(found.parts), list(found.errors)
     _divide_work(request)
     t = None
-    with of_table.about(""):
+    with of_table.about(""), _without_collections():
         t = translate(request, Rules(), of_table)
     if t and not request.training.reading.is_inexact:  # the run of an earlier release may have such layers
         _differences.refuse_other_gradients(t, of_table)
@@ -104,7 +118,7 @@ def _traced(request: Request, sizing: Sizing, workspace: Callable[[], Workspace]
     refusals.check()
     _divide_work(request)
     assert request.training.source, "a request without obstacles has its data"
-    with refusals.about(""):
+    with refusals.about(""), _without_collections():
         t = Tracing(request, request.training.source)
     if not refusals:
         _check(t, sizing, workspace(), refusals)
@@ -125,7 +139,8 @@ def _check(t: Converted, sizing: Sizing, workspace: Workspace, refusals: Refusal
 def check(t: Converted, sizing: Sizing, workspace: Workspace) -> None:
     directory = workspace.scratch / "check"
     shutil.rmtree(directory, ignore_errors=True)  # it exists after an earlier conversion
-    t.check(directory, sizing.machines)
+    with _without_collections():
+        t.check(directory, sizing.machines)
 
 
 def _divide_work(request: Request) -> None:

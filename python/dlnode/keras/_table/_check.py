@@ -66,7 +66,7 @@ def _compare(t: Translation, batch: Batch, directory: Path) -> list[str]:
 
 
 class _TestCheck:
-    """Creating it lets both sides begin. `directory` has the weights and the batch."""
+    """Creating it starts the job. `directory` has the weights and the batch."""
 
     def __init__(self, steps: KerasSteps, directory: Path, pool: Executor) -> None:
         self.steps, self.t, self.directory, self.pool = steps, steps.t, directory, pool

@@ -28,7 +28,10 @@ _RESULTS = "results.safetensors"
 
 
 class StepCheck:
-    """Creating it lets both sides begin. The parent of `directory` has the weights and the batch."""
+    """Creating it starts the job, and traces the step of Keras meanwhile.
+
+    The parent of `directory` has the weights and the batch.
+    """
 
     def __init__(self, steps: KerasSteps, directory: Path, pool: Executor) -> None:
         self.steps, self.directory = steps, directory

@@ -32,10 +32,7 @@ Results = tuple[Arrays, Arrays]  # of a step, by their names: its tensors, and i
 
 
 class KerasSteps:
-    """The steps on one batch, as functions of the weights. These have the job's names and the shapes of Keras.
-
-    Creating a function traces it, and the backend may then compile it while Python continues.
-    """
+    """The steps on one batch, as functions of the weights. These have the job's names and the shapes of Keras."""
 
     def __init__(self, t: Translation, batch: Batch) -> None:
         self.t, self.model, self.batch = t, t.model, batch
@@ -44,7 +41,7 @@ class KerasSteps:
         self.statistics = [name for name in t.trained if name not in self.learned]
         computed = [call.operation for call in t.inputs.preprocessing if call not in t.inputs.results]
         withdraw(t.objectives.trackers.values())
-        self.is_compilable = all(getattr(operation, "supports_jit", True) for operation in computed)
+        self.is_traceable = all(getattr(operation, "supports_jit", True) for operation in computed)
 
     def weights(self) -> Arrays:
         return {name: _variables.values(variable) for name, variable in self.variables.items()}
@@ -58,7 +55,7 @@ class KerasSteps:
         return self._on_batch(self._train)
 
     def _on_batch(self, step: Callable[[Arrays, Batch], Results]) -> Callable[[Arrays], Results]:
-        prepared = _prepared(step, (self.weights(), self.batch), self.is_compilable)
+        prepared = _prepared(step, (self.weights(), self.batch), self.is_traceable)
         return lambda state: prepared({name: state[name] for name in self.variables}, self.batch)
 
     def _test(self, weights: Arrays, batch: Batch) -> Results:
@@ -130,7 +127,7 @@ def updated(optimizer: Any, tensors: dict[str, Tensor], gradients: Arrays) -> Ar
     counters = [variable for variable in optimizer.variables if variable.ndim == 0]
     arguments = {name: _variables.values(variable) for name, variable in variables.items()}, gradients
     with _keeping([*variables.values(), *counters]):
-        return _prepared(update, arguments, is_compilable=True)(*arguments)
+        return _prepared(update, arguments, is_traceable=True)(*arguments)
 
 
 @contextlib.contextmanager
@@ -144,21 +141,27 @@ def _keeping(variables: list[Any]) -> Iterator[None]:
             variable.assign(value)
 
 
-def _prepared(function: Callable[..., Result], example: tuple[Any, ...], is_compilable: bool) -> Callable[..., Result]:
+def _prepared(function: Callable[..., Result], example: tuple[Any, ...], is_traceable: bool) -> Callable[..., Result]:
     """Return a function of nested tensors as one of nested arrays."""
-    run: Callable[..., Any] = function
-    convert: Callable[[Any], Any] = to_backend
+    if keras.backend.backend() == "jax" and is_traceable:
+        return _prepared_in_jax(function, example)
 
     def tensors(arrays: tuple[Any, ...]) -> Any:
-        return keras.tree.map_structure(lambda array: None if array is None else convert(array), arrays)
+        return keras.tree.map_structure(lambda array: None if array is None else to_backend(array), arrays)
 
-    if keras.backend.backend() == "jax" and is_compilable:  # faster than compiling each operation
-        lowered = importlib.import_module("jax").jit(function).lower(*example)
-        run, convert = importlib.import_module("dlnode.keras._quick_jax").compile_in_background(lowered), np.asarray
+    run: Callable[..., Any] = function
     if keras.backend.backend() == "tensorflow":  # its losses find more logits in a graph, as in model.fit
         graph = importlib.import_module("tensorflow").function(function, autograph=False)
         run = graph.get_concrete_function(*tensors(example))  # a call of `graph` would warn of frequent tracing
     return lambda *arrays: cast(Result, keras.tree.map_structure(_variables.values, run(*tensors(arrays))))
+
+
+def _prepared_in_jax(function: Callable[..., Result], example: tuple[Any, ...]) -> Callable[..., Result]:
+    jax = importlib.import_module("jax")
+    traced = jax.jit(function).trace(*example)
+    flat = importlib.import_module("dlnode.keras._jax_reference").as_function(traced)
+    structure = jax.tree.structure(traced.out_info)
+    return lambda *arrays: cast(Result, jax.tree.unflatten(structure, flat(*jax.tree.leaves(arrays))))
 
 
 def _differentiate(function: Callable[[Arrays], tuple[Any, Any]], tensors: Arrays) -> tuple[Arrays, Any]:

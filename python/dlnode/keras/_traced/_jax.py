@@ -13,8 +13,8 @@ import numpy as np
 from dlnode._graph.hlo._dialect import Dialect
 from dlnode._graph.hlo._module import Module
 from dlnode._refusals import TranslationError
+from dlnode.keras._jax_reference import as_function
 from dlnode.keras._private import build as build_symbolically
-from dlnode.keras._quick_jax import compile_in_background
 from dlnode.keras._traced import _crop, _private
 from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs
 
@@ -64,11 +64,11 @@ def trace(step: Step) -> Trace:
     while True:
         pure = _PureStep(step, variables)
         tensors = [*map(_private.held_value, variables), *step.tensors]
-        lowered = pure.jit().lower(*(jax.ShapeDtypeStruct(tensor.shape, tensor.dtype) for tensor in tensors))
+        traced = pure.jit().trace(*(jax.ShapeDtypeStruct(tensor.shape, tensor.dtype) for tensor in tensors))
         if len(pure.touched) == len(variables):
-            hlo = lowered.compiler_ir("hlo").as_serialized_hlo_module_proto()
+            hlo = traced.lower().compiler_ir("hlo").as_serialized_hlo_module_proto()
             _refuse_callbacks(step, hlo)
-            return Trace(hlo, variables, pure.logs, _DIALECT if step.follows_kernels else Dialect(), lowered=lowered)
+            return Trace(hlo, variables, pure.logs, _DIALECT if step.follows_kernels else Dialect(), traced=traced)
         variables = pure.touched
 
 
@@ -83,11 +83,11 @@ def _refuse_callbacks(step: Step, hlo: bytes) -> None:
 
 
 def runnable(step: Step, trace: Trace) -> Runnable:
-    compiled = compile_in_background(trace.lowered)
+    function = as_function(trace.traced)
     dtypes = [_private.held_value(variable).dtype for variable in trace.variables]
 
     def run(values: list[Any], arrays: list[Any]) -> tuple[list[Any], Logs]:
-        results = list(map(np.asarray, compiled(*map(np.asarray, values, dtypes), *arrays)))
+        results = function(*map(np.asarray, values, dtypes), *arrays)
         return results[: len(values)], dict(zip(trace.logs, results[len(values) :]))
 
     return run

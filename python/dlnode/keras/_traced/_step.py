@@ -122,7 +122,7 @@ class Trace(NamedTuple):
     logs: list[str]
     dialect: Dialect
     unrepeatable: str | None = None  # the origin of an operation for which the framework draws other random numbers
-    lowered: Any = None  # the backend's own form, if it can run that
+    traced: Any = None  # of JAX, from which the check runs the step
 
 
 class Backend(Protocol):
