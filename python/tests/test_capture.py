@@ -269,7 +269,7 @@ def test_tracing_changes_no_variable_and_the_state_can_be_assigned() -> None:
     variables = [*model.variables, *model.optimizer.variables, *model.metrics_variables]
     before = [variable.numpy() for variable in variables]
     captured = capture(model, batch, test_sizes=[SAMPLES])
-    _probe.probe(captured, batch)
+    assert _probe.probe(captured, batch).reference.outcome.logs
     np.testing.assert_equal([variable.numpy() for variable in variables], before)
 
     initial = initial_arrays(captured.state)

@@ -43,6 +43,7 @@ def test_a_random_convolution_and_its_gradients(seed: int) -> None:
 
 def operations(x: Any, y: Any) -> Any:
     """Take positive arrays of the shapes (2, 3, 4) and (4, 2, 5)."""
+    counts = lax.broadcasted_iota("int32", x.shape, 1)
     return [
         [function(x) for function in (jnp.exp, jnp.log, jnp.sqrt, jnp.square, jnp.tanh, lax.rsqrt, jax.nn.sigmoid)],
         [function(x, x[:1]) for function in (lax.add, lax.sub, lax.mul, lax.div, lax.max, lax.min)],
@@ -53,6 +54,9 @@ def operations(x: Any, y: Any) -> Any:
         [lax.reshape(x, (4, 6), (2, 0, 1)), x.transpose(1, 2, 0), jnp.flip(x, (0, 2)), x[:1].squeeze(0)],
         [jnp.concatenate([x, 2 * x], 1), lax.broadcast_in_dim(x[:, :1], (2, 5, 3, 4), (0, 2, 3))],
         [lax.conv(x, x[:, :, :2], [1], "SAME"), x.argmax(1) // 2, jax.random.uniform(jax.random.key(1), (3,))],
+        [x.max(1), x.prod((0, 2)), x**x, jnp.copy(x), ((x > 1) & (x < 1.5)) | (x > 1.9)],
+        [counts * counts - 7, -counts // 2, counts.astype("uint32") * 2**30 * 3, (3 * x).astype("int32"), counts.sum()],
+        [lax.select_n(counts, x, 2 * x, 3 * x), counts.astype("float32")],
         lax.scan(lambda total, row: (total + row, total), x[0], x),
     ]
 

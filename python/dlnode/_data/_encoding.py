@@ -8,6 +8,7 @@ import hashlib
 import math
 import struct
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -34,13 +35,19 @@ class Flags(enum.IntEnum):  # combining these gives plain integers, which are fa
     IS_FOR_STEP = 32
 
 
-class Tensors(NamedTuple):
+@dataclass(frozen=True)
+class Tensors:
     """A batch as the feed stores it."""
 
     arrays: Sequence[Any]  # contiguous, and not shared with a source
     samples: int
     program: bytes = b""  # with its step, if the job lacks that
     is_for_step: bool = False  # whether a traced step takes exactly these arrays; otherwise they are the job's columns
+
+    @functools.cached_property
+    def digest(self) -> bytes:
+        """The hash of the values."""
+        return hash_of(self.arrays)
 
 
 class Entry(NamedTuple):
@@ -65,7 +72,7 @@ def encode(previous: bytes, batch: Tensors, flags: int, rate: float, program: by
     """Return the hash of a batch, and the pieces that a block has for it. All its samples form one part."""
     flags |= (Flags.HAS_PROGRAM if program else 0) | (Flags.IS_FOR_STEP if batch.is_for_step else 0)
     shapes = _shapes(batch.samples, form_of(list(batch.arrays)))
-    parts = hash_of(batch.arrays) if batch.samples else b""
+    parts = batch.digest if batch.samples else b""
     head = _LABEL.pack(flags, batch.samples, rate) + shapes + program + parts
     digest = hash_of([previous, head])
     return digest, [previous + digest + head, *batch.arrays]

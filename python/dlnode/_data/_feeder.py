@@ -78,6 +78,7 @@ class Feeder:
         # The follower of the run sets these.
         self.open_epoch = 0  # the latest epoch that may be read
         self.last_step: int | None = None  # the number of steps that may be written, if it is limited
+        self.note_batch: Callable[[str, bytes], None] = lambda source, digest: None  # for each one that is read
         self.needed_batch = math.inf  # the first one that stays in the feed, even if a checkpoint covers it
 
         self.error: Exception | None = None  # with which a source has failed
@@ -168,7 +169,7 @@ class Feeder:
 
     def _is_first_batch(self, batch: Tensors) -> bool:
         """Compare a batch with the one with which the run began, and say what follows from that."""
-        is_same = self._first_batch.exists() and self._first_batch.read_text(encoding="utf-8") == _digest(batch)
+        is_same = self._first_batch.exists() and self._first_batch.read_text(encoding="utf-8") == batch.digest.hex()
         if is_same:
             say("the data begins as it did in this run, so it is read again up to where the run was")
         else:
@@ -204,7 +205,7 @@ class Feeder:
 
         def write(batch: Tensors, flags: int = 0) -> None:
             if writer.position.batches == 0 or validates and not self.training and not self._first_batch.exists():
-                replace_file(self._first_batch, _digest(batch))
+                replace_file(self._first_batch, batch.digest.hex())
             if not 0 <= (rate := next(rates)) < math.inf:
                 step = writer.position.steps
                 raise ValueError(f"the learning rate of step {step} is {rate} (want a finite number of at least 0)")
@@ -237,7 +238,9 @@ class Feeder:
         name = "validation_data" if validates else "x"
         try:
             for batch in self._reminder.watching(name, reader.epoch()):
-                yield self._convert(batch, validates)
+                tensors = self._convert(batch, validates)
+                self.note_batch(name, tensors.digest)
+                yield tensors
         except TranslationError as error:
             raise _SourceError(ValueError(f"a later batch of {name}: {error.parts[0]}")) from None
         except Exception as error:
@@ -274,7 +277,3 @@ def _column(array: Any, allows_nonfinite: bool) -> Any:
         sample = np.flatnonzero(~np.isfinite(column).all(axis=1))[0]
         raise TranslationError(f"its sample {sample} has a value that is not finite")
     return column
-
-
-def _digest(batch: Tensors) -> str:
-    return hash_of(batch.arrays).hex()

@@ -61,13 +61,24 @@ class Reference:
         entries: The variables whose next values are compared.
         before: The state before the step.
         run: Computes the step for a state.
-        outcome: Its results for `before`.
+        at_later_step: Returns the same step, with the optimizers further on.
     """
 
     entries: list[Entry]
     before: Arrays
     run: Callable[[Arrays], Outcome]
-    outcome: Outcome
+    at_later_step: Callable[[], Reference] | None = None
+
+    @functools.cached_property
+    def outcome(self) -> Outcome:
+        return self.run(self.before)
+
+    def with_most_updates(self) -> Reference:
+        """Return a later step if this one hardly updates, as in a warm-up or while gradients are accumulated."""
+        if not (unchecked := self._unchecked_updates()) or not self.at_later_step:
+            return self
+        later = self.at_later_step()
+        return later if later._unchecked_updates() < unchecked else self
 
     @functools.cached_property
     def _whole_gradient(self) -> float:
@@ -97,7 +108,7 @@ class Reference:
         is_finite = all(np.isfinite(log).all() for log in self.outcome.logs.values())
         return is_finite and (not gradients or any(map(np.any, gradients)))
 
-    def unchecked_updates(self) -> int:
+    def _unchecked_updates(self) -> int:
         """Count the variables with a gradient that change so little that a step without their update would pass."""
         names = [name.removeprefix(GRADIENT) for name in self.outcome.logs if name.startswith(GRADIENT)]
         errors = (state_error(self.before[name], self.outcome.state[name], self.before[name]) for name in names)

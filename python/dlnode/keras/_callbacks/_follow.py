@@ -43,9 +43,8 @@ class Follower:
         self.end: _events.End | None = None  # once the program has reported it
         self.feeder: Feeder | None = None
         if t.request.fed_kinds:
-            feed = feed_of(t, run)
-            self.rereading = Rereading(feed, run.path)
-            self.feeder = Feeder(feed, run)
+            self.feeder = Feeder(feed_of(t, run), run)
+            self.rereading = Rereading(self.feeder, run.path)
         self.pace = Pace(self.feeder, placement.is_remote) if self.feeder else None
 
     def train(self, is_new: bool) -> set[str]:

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-import zlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import BinaryIO
 
-import numpy as np
-
-from dlnode._data._feeder import Batches, Feed, Feeder
+from dlnode._data._feeder import Feeder
 from dlnode._refusals import TranslationError
 
 _BYTES = 4  # of a checksum
@@ -22,13 +19,13 @@ _OTHER_DATA = (
 
 
 class Rereading:
-    """It puts itself between a feed and its sources."""
+    """It observes the batches that a feeder reads."""
 
-    def __init__(self, feed: Feed, run: Path) -> None:
-        given = {"x": feed.training, "validation_data": feed.validation}
-        self.sources = {name: _Checksums(source, run / f"{name}.crc") for name, source in given.items() if source}
+    def __init__(self, feeder: Feeder, run: Path) -> None:
+        given = {"x": feeder.training, "validation_data": feeder.validation}
+        self.sources = {name: _Checksums(run / f"{name}.checksums") for name, source in given.items() if source}
         self.run, self.training = run, self.sources.get("x")
-        feed.training, feed.validation = self.training, self.sources.get("validation_data")
+        feeder.note_batch = lambda name, digest: self.sources[name].note(digest[:_BYTES])
 
     def expect(self, steps: int) -> None:
         """Set the number of training batches that the run has had. Any later ones may have been mended."""
@@ -63,10 +60,10 @@ class Rereading:
 
 
 class _Checksums:
-    """Passes on the batches of a source."""
+    """Those of the batches of one source."""
 
-    def __init__(self, source: Batches, path: Path) -> None:
-        self.source, self.path = source, path
+    def __init__(self, path: Path) -> None:
+        self.path = path
         self.known = path.read_bytes() if path.exists() else b""
         self.needed = len(self.known) // _BYTES  # the number of batches that must be the known ones
         self.count = 0  # of the batches that were read
@@ -81,25 +78,9 @@ class _Checksums:
             yield
         self.file = None
 
-    def epoch(self) -> Iterator[Any]:
-        for batch in self.source.epoch():
-            checksum = _checksum(batch.arrays)
-            if self.count < self.needed:
-                self.differs |= not self.known.startswith(checksum, self.count * _BYTES)
-            elif self.file:
-                self.file.write(checksum)
-            self.count += 1
-            yield batch
-
-    def skip_epoch(self) -> None:
-        self.source.skip_epoch()
-
-    def abandon_epoch(self) -> None:
-        self.source.abandon_epoch()
-
-
-def _checksum(arrays: Any) -> bytes:
-    checksum = 0
-    for array in arrays.values() if isinstance(arrays, dict) else arrays:
-        checksum = zlib.crc32(np.ascontiguousarray(array).reshape(-1).view(np.uint8).data, checksum)
-    return checksum.to_bytes(_BYTES, "little")
+    def note(self, checksum: bytes) -> None:
+        if self.count < self.needed:
+            self.differs |= not self.known.startswith(checksum, self.count * _BYTES)
+        elif self.file:
+            self.file.write(checksum)
+        self.count += 1

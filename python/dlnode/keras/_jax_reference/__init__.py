@@ -1,8 +1,8 @@
 """Runs a function that JAX has traced, without compiling it as a whole.
 
 The reference of a check runs once, on a few samples, and XLA's time to compile it grows faster than its depth. So this
-package walks the operations. NumPy computes the common ones on float32. XLA computes each of the others, and compiles
-it only once for equal layers.
+package walks the operations. NumPy computes the common ones. XLA computes each of the others, and compiles it
+only once for equal layers.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import jax
 import numpy as np
 from jax.extend.core import Literal
 
-from dlnode.keras._jax_reference._rules import RULES
+from dlnode.keras._jax_reference._rules import RULES, takes_types
 
 _QUICK_OPTIONS = {
     "xla_backend_optimization_level": 0,
@@ -23,6 +23,8 @@ _QUICK_OPTIONS = {
     "xla_cpu_parallel_codegen_split_count": 1,
     "xla_cpu_use_fusion_emitters": False,
 }
+
+_LARGEST_CONVOLUTION = 1 << 28  # in multiply-adds; beyond that, XLA is faster although it must compile it
 
 _CALLS = "jit", "pjit", "custom_jvp_call"  # whose only effect is that of their body
 
@@ -77,12 +79,22 @@ def _apply(equation: Any, operands: list[Any]) -> Sequence[Any]:
     primitive, parameters = equation.primitive, equation.params
     if primitive.name in _CALLS:
         return _evaluate(parameters.get("jaxpr") or parameters["call_jaxpr"], operands)
-    avals = (atom.aval for atom in (*equation.invars, *equation.outvars))
-    if primitive.name in RULES and all(aval.dtype in (np.float32, np.bool_) and aval.size for aval in avals):
+    if _suits_numpy(equation):
         return [RULES[primitive.name](parameters, *operands)]
     types = tuple((operand.shape, operand.dtype) for operand in operands)
     results = _compiled(primitive, tuple(parameters.items()), types)(*operands)
     return results if primitive.multiple_results else [results]
+
+
+def _suits_numpy(equation: Any) -> bool:
+    avals = [atom.aval for atom in (*equation.invars, *equation.outvars)]
+    if equation.primitive.name == "conv_general_dilated":
+        _, kernel, result = avals
+        features = kernel.shape[equation.params["dimension_numbers"].rhs_spec[0]]
+        if result.size * kernel.size > _LARGEST_CONVOLUTION * features:
+            return False
+    is_plain = all(aval.size and not _is_key(aval) for aval in avals)
+    return is_plain and takes_types(equation.primitive.name, [aval.dtype for aval in avals])
 
 
 @functools.lru_cache(maxsize=1024)

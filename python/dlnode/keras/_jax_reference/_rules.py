@@ -1,4 +1,4 @@
-"""The operations of JAX that NumPy computes, if all their arrays are float32 or bool, and none is empty.
+"""The operations of JAX that NumPy computes, if no array is empty and `takes_types` accepts them.
 
 A rule takes the parameters of an equation and its operands. The caller converts its result to the equation's type.
 """
@@ -10,6 +10,26 @@ from typing import Any
 
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
+
+_FLOATS = {np.dtype("bool"), np.dtype("float32")}
+_INTEGERS = {np.dtype("int32"), np.dtype("uint32")}
+_ONLY_FOR_FLOATS = {"conv_general_dilated", "div", "dot_general", "integer_pow", "pow", "reduce_sum"}
+
+
+def takes_types(name: str, dtypes: Sequence[Any]) -> bool:
+    """Report whether a rule has the results of XLA for some types of the operands, followed by that of the result."""
+    is_rounded = name == "convert_element_type" and dtypes[0] == np.float32
+    allowed = _FLOATS if name in _ONLY_FOR_FLOATS or is_rounded else _FLOATS | _INTEGERS
+    return name in RULES and allowed.issuperset(dtypes)
+
+
+def _iota(parameters: Any) -> Any:
+    shape, axis = parameters["shape"], parameters["dimension"]
+    return np.broadcast_to(np.indices(shape, sparse=True)[axis], shape)
+
+
+def _select(which: Any, *cases: Any) -> Any:
+    return np.where(which, cases[1], cases[0]) if which.dtype == bool else np.choose(which, cases, mode="clip")
 
 
 def _broadcast(parameters: Any, x: Any) -> Any:
@@ -87,7 +107,9 @@ _ELEMENTWISE: dict[str, Callable[..., Any]] = {
     "abs": np.abs,
     "add": np.add,
     "add_any": np.add,
+    "and": np.bitwise_and,
     "convert_element_type": np.asarray,
+    "copy": np.asarray,
     "div": np.divide,
     "eq": np.equal,
     "exp": np.exp,
@@ -101,8 +123,10 @@ _ELEMENTWISE: dict[str, Callable[..., Any]] = {
     "min": np.minimum,
     "mul": np.multiply,
     "neg": np.negative,
+    "or": np.bitwise_or,
+    "pow": np.power,
     "rsqrt": lambda x: 1 / np.sqrt(x),
-    "select_n": lambda is_second, first, second: np.where(is_second, second, first),
+    "select_n": _select,
     "sqrt": np.sqrt,
     "square": np.square,
     "stop_gradient": np.asarray,
@@ -110,13 +134,17 @@ _ELEMENTWISE: dict[str, Callable[..., Any]] = {
     "tanh": np.tanh,
 }
 
-RULES: dict[str, Callable[..., Any]] = {name: _elementwise(function) for name, function in _ELEMENTWISE.items()} | {
+RULES: dict[str, Callable[..., Any]] = {
+    **{name: _elementwise(function) for name, function in _ELEMENTWISE.items()},
     "broadcast_in_dim": _broadcast,
     "concatenate": lambda parameters, *parts: np.concatenate(parts, parameters["dimension"]),
     "conv_general_dilated": _convolve,
     "dot_general": _dot,
     "integer_pow": lambda parameters, x: x ** parameters["y"],
+    "iota": _iota,
     "pad": lambda parameters, x, value: _padded(x, value, parameters["padding_config"]),
+    "reduce_max": lambda parameters, x: x.max(tuple(parameters["axes"])),
+    "reduce_prod": lambda parameters, x: x.prod(tuple(parameters["axes"]), x.dtype),
     "reduce_sum": lambda parameters, x: x.sum(tuple(parameters["axes"]), np.float64),
     "reshape": _reshape,
     "rev": lambda parameters, x: np.flip(x, tuple(parameters["dimensions"])),

@@ -97,7 +97,8 @@ class _TestCheck:
             difference = np.abs(got - wanted).max()
             if not difference <= _SPREAD_TOLERANCE * _spread(wanted) + _ROUNDING * np.abs(wanted).max():
                 raise _disagreement(f"the outputs of Keras and dlnode differ by {difference:.2g}")
-        reference = Reference(entries_of(self.t.tensors), weights, lambda state: self.in_keras(state)[1], outcome)
+        reference = Reference(entries_of(self.t.tensors), weights, lambda state: self.in_keras(state)[1])
+        reference.outcome = outcome
         if with_logs and (what := reference.disagreement(Outcome(weights, self.t.logs(values)))):
             raise _disagreement(f"{what} from that of Keras' test_step")
         self.is_telling = self.steps.batch.size == 1 or all(map(_varies, outputs))

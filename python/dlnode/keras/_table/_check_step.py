@@ -56,7 +56,8 @@ class StepCheck:
             return Outcome(state, {key: logs[key] for key in comparable_logs(t)} | gradients)
 
         entries = entries_of(t.tensors | self.state)
-        reference = Reference(entries, before, lambda state: outcome(*self.train_step(state)), outcome(tensors, logs))
+        reference = Reference(entries, before, lambda state: outcome(*self.train_step(state)))
+        reference.outcome = outcome(tensors, logs)
         return reference.disagreement(got)
 
     def _outcome_of_job(self, before: Arrays, of_keras: Arrays) -> Outcome:

@@ -12,9 +12,10 @@ import keras
 
 from dlnode._graph._check import FEW_SAMPLES, Outcome
 from dlnode._graph._loops import STATED_BOUND
+from dlnode._graph._state import Arrays
 from dlnode._json import Json
 from dlnode._refusals import TranslationError, warn
-from dlnode._run._probe import plan_step, run_step
+from dlnode._run._probe import Stepped, plan_step, run_step
 from dlnode.keras._data._batches import Batch, rows
 from dlnode.keras._data._differences import warn_of_unknown_length
 from dlnode.keras._optimizer import warn_of_repeated_indices
@@ -55,9 +56,16 @@ def _agrees_on_few(captured: Captured, kind: str, batch: Batch, directory: Path)
 
 
 def _compare(captured: Captured, kind: str, prepared: Probe, directory: Path) -> None:
-    file, tensors, reference = prepared
-    with tempfile.TemporaryDirectory(dir=directory) as scratch:
-        stepped = run_step(Path(scratch) / kind, file, captured.state.entries, reference.before, tensors)
+    file, tensors, first = prepared
+
+    def run_program(before: Arrays) -> Stepped:
+        with tempfile.TemporaryDirectory(dir=directory) as scratch:
+            return run_step(Path(scratch) / kind, file, captured.state.entries, before, tensors)
+
+    with ThreadPoolExecutor(1) as pool:
+        meanwhile = pool.submit(run_program, first.before)
+        reference = first.with_most_updates()
+        stepped = meanwhile.result() if reference is first else run_program(reference.before)
     if what := reference.disagreement(Outcome(reference.before | stepped.state, stepped.logs)):
         versions = f"This is Keras {keras.__version__} with {keras.backend.backend()}"
         raise TranslationError(f"the check on the first batch: {what} from that of Keras' {kind}_step. {versions}")

@@ -39,7 +39,7 @@ class Probe(NamedTuple):
 
 
 def probe(captured: Captured, batch: Batch, kind: str = "train") -> Probe:
-    """Run one step in Keras, and trace the same computation. All variables keep their values."""
+    """Trace one step for Keras and for a program. All variables keep their values."""
     tracer, state = captured.tracer, captured.state
     tensors = captured.tensors(batch)
     step = tracer.step(kind, batch, len(tensors[0]))
@@ -61,12 +61,10 @@ def probe(captured: Captured, batch: Batch, kind: str = "train") -> Probe:
     def reference_after(steps: int) -> Reference:
         before = with_later_optimizers(entries, state.read(), steps, _MOMENT)
         compared = [entry for entry in entries if entry.role != "metric"]  # the logs show the metrics
-        return Reference(compared, before, run, run(before))
+        return Reference(compared, before, run)
 
     reference = reference_after(0)
-    if unchecked := reference.unchecked_updates():  # as in a warm-up, or while gradients are accumulated
-        later = reference_after(_steps_until_later_update(tracer.origins.optimizers))
-        reference = later if later.unchecked_updates() < unchecked else reference
+    reference.at_later_step = lambda: reference_after(_steps_until_later_update(tracer.origins.optimizers))
     return Probe(file, tensors, reference)
 
 
