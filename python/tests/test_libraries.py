@@ -44,6 +44,12 @@ def test_fit_takes_the_arguments_of_the_cluster_that_it_lacks(tmp_path: Path) ->
     assert (tmp_path / "runs/fit-1/job.yaml").exists()
 
 
+def test_help_shows_the_arguments_of_keras_and_of_a_cluster() -> None:
+    names = list(inspect.signature(dlnode.keras.fit).parameters)
+    of_keras = list(inspect.signature(keras.Model.fit).parameters)[1:]
+    assert names == ["model", *of_keras, *inspect.signature(dlnode.keras.Cluster).parameters]
+
+
 def test_a_cluster_checks_its_arguments_at_once() -> None:
     with pytest.raises(ValueError, match="nodes and hosts cannot be combined"):
         Cluster(nodes=2, hosts="a,b")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
+import inspect
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -49,6 +50,17 @@ def fit(model: keras.Model, *args: Any, **kwargs: Any) -> keras.callbacks.Histor
         cause = f"the fit of {describe(model)} has not called keras.Model.fit"
         warn(f"{cause}, so dlnode has trained nothing. Move the body of its loop into train_step", RuntimeWarning)
     return history
+
+
+def _signature_of_fit() -> inspect.Signature:
+    """Return the arguments that `fit` passes on, for `help`: those of Keras, and then those of a Cluster."""
+    of_keras = inspect.signature(_fit.fit)
+    _, model, *others = of_keras.parameters.values()
+    of_cluster = (each.replace(kind=each.KEYWORD_ONLY) for each in inspect.signature(Options).parameters.values())
+    return of_keras.replace(parameters=[model.replace(kind=model.POSITIONAL_OR_KEYWORD), *others, *of_cluster])
+
+
+vars(fit)["__signature__"] = _signature_of_fit()
 
 
 class Cluster(Options):
