@@ -196,8 +196,9 @@ func (c *Column) reject(v float64, field []byte) error {
 		if c.Read.Open && hasTwoOrders(b) {
 			return ambiguousDate(b)
 		}
-		if c.Read.Date == "hour" && c.Read.IgnoresOffset(b) {
-			const text = "%q has a time zone, but the training rows had none, so its hour is ambiguous " +
+		// Another offset follows the local time, which is what the training rows had. UTC may stand for any.
+		if offset, _ := column.Offset(b); c.Read.Date == "hour" && c.Read.IgnoresOffset(b) && offset == 0 {
+			const text = "%q is in UTC, but the training rows had no time zone, so its hour is ambiguous " +
 				"(write times as they did, without an offset)"
 			return fmt.Errorf(text, column.Short(b))
 		}
