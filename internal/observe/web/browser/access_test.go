@@ -30,9 +30,13 @@ func TestRemoteAccessNeedsTLSAndAToken(t *testing.T) {
 	ctx, end := Start(ctx, chromedp.Flag("ignore-certificate-errors-spki-list", verifiedKey(t, link)))
 	defer end()
 	p := page{t: t, ctx: ctx}
+	visit := func(address string) { // until an element of the new page is found, await may still ask the old one
+		p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(address))
+		p.do(chromedp.WaitVisible(chromedp.CSS("#connection")))
+	}
 
 	for _, fragment := range []string{"", "#token=invalid"} {
-		p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(bare+fragment))
+		visit(bare + fragment)
 		await[bool](p, `document.querySelector('#connection').className === 'refused'`)
 		if text := p.said(); !strings.Contains(text, "Access token required") || strings.Contains(text, "watched") {
 			t.Errorf("with %q, the page says:\n%s", fragment, text)
@@ -40,7 +44,7 @@ func TestRemoteAccessNeedsTLSAndAToken(t *testing.T) {
 	}
 	token := strings.TrimSpace(string(secretCommand(t, "--http-token")))
 	for _, address := range []string{bare + "#token=" + token, link} {
-		p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(address))
+		visit(address)
 		await[bool](p, `document.querySelector('#connection').className === 'live'`)
 		await[bool](p, `document.body.innerText.includes('watched')`)
 	}
