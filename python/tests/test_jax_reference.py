@@ -57,6 +57,7 @@ def operations(x: Any, y: Any) -> Any:
         [x.max(1), x.prod((0, 2)), x**x, jnp.copy(x), ((x > 1) & (x < 1.5)) | (x > 1.9)],
         [counts * counts - 7, -counts // 2, counts.astype("uint32") * 2**30 * 3, (3 * x).astype("int32"), counts.sum()],
         [lax.select_n(counts, x, 2 * x, 3 * x), counts.astype("float32")],
+        lax.reduce_window(x, 0.0, lax.add, (1, 2, 3), (1, 2, 1), [(0, 0), (1, 0), (2, 1)], (1, 2, 1), (1, 1, 2)),
         lax.scan(lambda total, row: (total + row, total), x[0], x),
     ]
 

@@ -99,6 +99,18 @@ def _windows(parameters: Any, x: Any, sizes: Sequence[int]) -> Any:
     return sliding_window_view(x, spans, tuple(range(3, x.ndim)))[(..., *steps)]
 
 
+def _sum_windows(parameters: Any, x: Any) -> Any:
+    """Sum along one axis after the other. XLA would add each window anew, which is very slow for a large pool."""
+    paddings = [(*ends, dilation - 1) for ends, dilation in zip(parameters["padding"], parameters["base_dilation"])]
+    x = _padded(x, 0, paddings)
+    windows = zip(parameters["window_dimensions"], parameters["window_strides"], parameters["window_dilation"])
+    for axis, (size, stride, dilation) in enumerate(windows):
+        x = np.moveaxis(x, axis, 0)
+        count = len(x) - (size - 1) * dilation
+        x = np.moveaxis(sum(x[tap * dilation :][:count:stride] for tap in range(size)), 0, axis)
+    return x
+
+
 def _elementwise(function: Callable[..., Any]) -> Callable[..., Any]:
     return lambda _, *operands: function(*operands)
 
@@ -146,6 +158,7 @@ RULES: dict[str, Callable[..., Any]] = {
     "reduce_max": lambda parameters, x: x.max(tuple(parameters["axes"])),
     "reduce_prod": lambda parameters, x: x.prod(tuple(parameters["axes"]), x.dtype),
     "reduce_sum": lambda parameters, x: x.sum(tuple(parameters["axes"]), np.float64),
+    "reduce_window_sum": _sum_windows,
     "reshape": _reshape,
     "rev": lambda parameters, x: np.flip(x, tuple(parameters["dimensions"])),
     "slice": _slice,
