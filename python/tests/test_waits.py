@@ -79,7 +79,7 @@ def test_a_fit_says_how_many_nodes_train(capsys: Any) -> None:
     deadline = time.monotonic() + 60
 
     def batches() -> Iterator[Any]:
-        while "dlnode: 2 of 2 nodes take part" not in capsys.readouterr().err:
+        while "dlnode: 2 of 2 nodes are active" not in capsys.readouterr().err:
             assert time.monotonic() < deadline
             yield x, y
 
