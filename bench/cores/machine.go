@@ -15,13 +15,12 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/team"
 )
 
-// machine is a kernel.Team that divides loops as a real team does, computes their parts one after another, and times them.
+// machine is a step.Helpers that divides loops as a real team does, computes their parts one after another, and times them.
 type machine struct {
 	policy  *team.Team // only decides how many threads a loop gets
 	scratch kernel.Scratch
 	trace   trace
-	best    trace // see repeat
-	calls   int
+	best    trace     // see repeat
 	last    time.Time // the end of the last time in trace
 }
 
@@ -74,7 +73,7 @@ func (m *machine) Run(_ *kernel.Scratch, threads, parts int, do func(s *kernel.S
 	}
 }
 
-var dividers = regexp.MustCompile(`bench/cores\.|\.(Share|ShareLines|sharePatches|Dynamic|Threads|divide|pass|apply2?|inPieces)(\[|$)`)
+var dividers = regexp.MustCompile(`bench/cores\.|\.(Share|ShareLines|sharePatches|Dynamic|Threads|divide|pass|apply2?|inPieces|ParallelFor)(\[|$)`)
 
 // caller returns the name of the function that has begun the current loop.
 func caller() string {
@@ -87,8 +86,8 @@ func caller() string {
 	}
 }
 
-// parallelFor is a step.ParallelFor.
-func (m *machine) parallelFor(n int, do func(i int)) {
+// ParallelFor implements step.Helpers.
+func (m *machine) ParallelFor(n int, do func(i int)) {
 	if threads := min(n, m.policy.Submitter(0).Free()); threads > 1 {
 		m.Run(nil, threads, n, func(_ *kernel.Scratch, i int) { do(i) })
 		return
@@ -98,17 +97,17 @@ func (m *machine) parallelFor(n int, do func(i int)) {
 	}
 }
 
-// repeat calls f on the machine, and keeps the shortest time of each piece in all calls but the first, which warms up. A loop lasts as long as
-// its slowest part, so single interruptions by the operating system would decide the result otherwise.
-func (m *machine) repeat(f func() error) error {
+// repeat calls f on the machine, and keeps the shortest time of each piece in all calls that count. A loop lasts as
+// long as its slowest part, so single interruptions by the operating system would decide the result otherwise.
+func (m *machine) repeat(f func() error, counts bool) error {
 	m.trace = make(trace, 0, len(m.best))
 	m.lap()
 	if err := f(); err != nil {
 		return err
 	}
 	m.endSerial()
-	switch m.calls++; {
-	case m.calls == 1: // a team shares small loops only after a large one
+	switch {
+	case !counts:
 	case m.best == nil:
 		m.best = m.trace
 	case !m.best.keepShorter(m.trace):

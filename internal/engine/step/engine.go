@@ -67,8 +67,9 @@ type Engine struct {
 	loadTime time.Duration    // totalLoadTime at the last begin
 	readTime time.Duration    // totalReadTime at the last collect
 
-	loans   loans // of other ranks' shards
-	retrier Retry // may be nil
+	loans   loans   // of other ranks' shards
+	retrier Retry   // may be nil
+	standIn Helpers // replaces the idle threads; nil except in a benchmark: see ShareWith
 
 	spotDigests   []uint64     // as in Contribution
 	spotCheckTime atomic.Int64 // likewise

@@ -8,7 +8,6 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/sys/cores"
@@ -139,14 +138,6 @@ func newSolo(t *Task, s *State, threads int) *Solo {
 func soloOn(p *Pool, s *State) *Solo {
 	t := p.engine.task
 	return &Solo{task: t, state: s, pool: p, parallel: p.ParallelFor, sum: allreduce.New(WithSizes(t, allreduce.Config{World: 1})), view: AnonymousView(1)}
-}
-
-// ShareWith makes a Solo of one thread run its parallel loops on another team. A benchmark times their parts that way.
-func ShareWith(r *Solo, t kernel.Team, parallel ParallelFor) {
-	w := r.pool.engine.workers[0]
-	w.ws.ShareWith(t)
-	w.scratch.ShareWith(t)
-	w.team, w.parallel, r.parallel = t, parallel, parallel
 }
 
 // A Feed returns the batch of a feed that has a number.

@@ -110,9 +110,13 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 
 // setSubmitter lets the idle threads of a team help the worker.
 func (w *worker) setSubmitter(s *team.Submitter) {
-	w.submitter, w.team, w.parallel = s, s, s.ParallelFor
-	w.ws.ShareWith(s)
-	w.scratch.ShareWith(s)
+	helpers := w.engine.standIn
+	if helpers == nil {
+		helpers = s
+	}
+	w.submitter, w.team, w.parallel = s, helpers, helpers.ParallelFor
+	w.ws.ShareWith(helpers)
+	w.scratch.ShareWith(helpers)
 	for _, slot := range w.slots {
 		slot.current.helpers.Store(s)
 	}

@@ -21,6 +21,8 @@ type Outcome struct {
 
 // An Updater computes next states, in memory that grows as needed. Its zero value is ready to use.
 type Updater struct {
+	Team kernel.Team // if not nil, it runs the loops of the update in place of the ParallelFor
+
 	runner Runner
 	team   loopTeam
 	block  []float32 // of the results
@@ -58,6 +60,9 @@ func (u *Updater) update(s *Step, start Start, o Outcome, parallel ParallelFor) 
 	u.block = grow(u.block, s.results.bytes)
 	s.results.bind(results, u.block)
 	u.team.parallel, u.runner.Team = parallel, &u.team
+	if u.Team != nil {
+		u.runner.Team = u.Team
+	}
 	if err := u.runner.run(s.update, operands(nil, s.plan.Update.Args, slots, nil), results); err != nil {
 		return nil, err
 	}
