@@ -3,6 +3,7 @@ package step
 import (
 	"context"
 	"runtime"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -296,6 +297,11 @@ func (e *Engine) resetSum(a *Attempt, microbatches int, open bool) {
 	if shrunk && (a.Step == 0 || e.task.StateBytes() > LargeState) {
 		pages.Release(e.grad.Memory())
 	}
+}
+
+// blockAt returns the first block of the sum that begins at or after an element, or the number of blocks.
+func (e *Engine) blockAt(element int) int {
+	return sort.Search(e.grad.Blocks(), func(i int) bool { return e.grad.Block(i).Lo >= element })
 }
 
 // add adds a block of a microbatch's gradient to the sum. It returns how far the block exceeds

@@ -79,7 +79,7 @@ func (p *programPasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g
 		r := p.runner(w)
 		err := shared.Prepare(r, stage, received)
 		if err == nil {
-			err = pass.Compute(r, shared, stage)
+			err = pass.Compute(r, shared, stage, ready)
 		}
 		if err != nil {
 			return programError(w.ctx, err)
@@ -97,9 +97,7 @@ func (p *programPasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g
 		}
 	}
 	pass.trailer = pass.AppendTrailer(pass.trailer[:0])
-	if mb.kind == Update {
-		ready(0, w.grads)
-	}
+	pass.HandOver(ready)
 	return nil
 }
 

@@ -28,22 +28,21 @@ func (e *Engine) acceptsSparse() bool { return !e.grad.Direct() && !e.grad.Short
 
 // roundSparse is worker.round for a sparse table.
 func (w *worker) roundSparse(t sparseTable) {
-	e, end := w.engine, w.unsummed
+	first, end := w.engine.blockAt(t.Off), w.engine.blockAt(t.Off+t.Len)
 	w.sparse = append(w.sparse, t)
-	for w.unsummed > 0 && e.grad.Block(w.unsummed-1).Lo >= t.Off {
-		w.unsummed--
-	}
+	r := sparseRounding{w, first, t}
 	// The first microbatch of a step clears the sum of the whole table.
-	kernel.Share(&w.scratch, w.scratch.Dynamic(kernel.PassCost(t.Len)), end-w.unsummed, sparseRounding{w, t}, sparseRounding.blocks)
+	kernel.Share(&w.scratch, w.scratch.Dynamic(kernel.PassCost(t.Len)), end-first, r, sparseRounding.blocks)
 }
 
 // sparseRounding holds the arguments of worker.roundSparse.
 type sparseRounding struct {
 	*worker
-	table sparseTable
+	firstBlock int
+	table      sparseTable
 }
 
-// blocks rounds blocks [first, end), relative to worker.unsummed.
+// blocks rounds blocks [first, end), relative to firstBlock.
 func (r sparseRounding) blocks(s *kernel.Scratch, first, end int) {
 	e, t, most := r.engine, r.table, 0
 	var windows []exact.Window
@@ -51,7 +50,7 @@ func (r sparseRounding) blocks(s *kernel.Scratch, first, end int) {
 		windows = r.windows
 		defer func() { r.windows = windows }()
 	}
-	for b := r.unsummed + end - 1; b >= r.unsummed+first; b-- {
+	for b := r.firstBlock + end - 1; b >= r.firstBlock+first; b-- {
 		block := e.grad.Block(b)
 		windows = windows[:0]
 		for i := sort.Search(len(t.rows), func(i int) bool { return t.row(i).Hi > block.Lo }); i < len(t.rows) && t.row(i).Lo < block.Hi; i++ {

@@ -111,8 +111,8 @@ func accumulate(parallel ParallelFor, sum, g []float32, first bool) {
 	})
 }
 
-// contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum. All later elements must
-// have been added. If from is not nil, the elements are first copied from it.
+// contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum.
+// If from is not nil, the elements are first copied from it.
 func (w *worker) contribute(unit, lo, hi int, from []float32) {
 	t, result := w.task, w.virtual.result
 	w.timed(&w.roundTime, func() {

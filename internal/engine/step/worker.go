@@ -58,12 +58,11 @@ type worker struct {
 
 // slot holds a unit of work while a worker computes it.
 type slot struct {
-	current  *samples       // the microbatch being computed
-	grads    []float32      // its gradient, except for parts delivered in bands
-	sparse   []sparseTable  // the tables in grads of which only some rows were written
-	unsummed int            // blocks of grads below this one are not in the engine's sum yet
-	excess   int            // how far the unit exceeds its grids, see exact.Beyond; 0 if it fits
-	virtual  *virtualMemory // nil without sync
+	current *samples       // the microbatch being computed
+	grads   []float32      // its gradient, except for parts delivered in bands
+	sparse  []sparseTable  // the tables in grads of which only some rows were written
+	excess  int            // how far the unit exceeds its grids, see exact.Beyond; 0 if it fits
+	virtual *virtualMemory // nil without sync
 }
 
 func newWorker(e *Engine, index int, a allotment) *worker {
@@ -208,7 +207,7 @@ func (w *worker) computeUnit(a *Attempt, unit int, params []float32, then microb
 
 // beginUnit prepares the current slot for a unit of an attempt.
 func (w *worker) beginUnit(a *Attempt) {
-	w.attempt, w.excess, w.unsummed, w.sparse = a, 0, w.engine.grad.Blocks(), w.sparse[:0]
+	w.attempt, w.excess, w.sparse = a, 0, w.sparse[:0]
 	if w.virtual != nil {
 		w.virtual.hash = sampleHash{}
 	}
@@ -256,28 +255,28 @@ func (w *worker) recordPass(began, loaded time.Duration) {
 	w.endPass(began, loaded)
 }
 
-// round converts g, the gradient from element lo on, to fixed point and adds it to the engine's sum while it is in the cache. Workers reach
-// the same layers at the same time, so each starts at a different block to avoid lock contention.
+// round converts g, the gradient from element lo on, to fixed point and adds it to the engine's sum while it is in the
+// cache. The parts of a gradient consist of whole blocks, and may come in any order. Workers reach the same layers at
+// the same time, so each starts at a different block to avoid lock contention.
 func (w *worker) round(lo int, g []float32) {
-	e, end := w.engine, w.unsummed
-	for w.unsummed > 0 && e.grad.Block(w.unsummed-1).Lo >= lo {
-		w.unsummed--
-	}
-	kernel.Share(&w.scratch, w.scratch.Dynamic(2*kernel.PassCost(len(g))), end-w.unsummed, rounding{w, lo, g}, rounding.blocks)
+	first, end := w.engine.blockAt(lo), w.engine.blockAt(lo+len(g))
+	r := rounding{w, first, lo, g}
+	kernel.Share(&w.scratch, w.scratch.Dynamic(2*kernel.PassCost(len(g))), end-first, r, rounding.blocks)
 }
 
 // rounding holds the arguments of worker.round.
 type rounding struct {
 	*worker
-	lo int
-	g  []float32
+	firstBlock int
+	lo         int
+	g          []float32
 }
 
-// blocks rounds blocks [first, end), relative to worker.unsummed.
+// blocks rounds blocks [first, end), relative to firstBlock.
 func (r rounding) blocks(s *kernel.Scratch, first, end int) {
 	e, n, excess := r.engine, end-first, 0
 	for i := range n {
-		block := r.unsummed + first + (i+n*r.index/len(e.workers))%n
+		block := r.firstBlock + first + (i+n*r.index/len(e.workers))%n
 		part := e.grad.Block(block)
 		excess = max(excess, e.add(block, r.g[part.Lo-r.lo:part.Hi-r.lo], s.WideRoom(part.Hi-part.Lo)))
 	}

@@ -42,6 +42,15 @@ func (p *Program) addGuards() {
 	}
 }
 
+// guardOf returns the guard of a sum, if it has one.
+func (p *Program) guardOf(sum Window) (_ guard, isGuarded bool) {
+	i, isGuarded := slices.BinarySearchFunc(p.guards, sum.Lo, func(g guard, lo int) int { return g.sum.Lo - lo })
+	if !isGuarded {
+		return guard{}, false
+	}
+	return p.guards[i], true
+}
+
 // testedValues returns the values that a function tests for NaN or infinities, and those among them for which it may
 // matter which element has failed the test.
 func testedValues(f *program.Function) (tested, byElement []program.Value) {

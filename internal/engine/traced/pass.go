@@ -17,6 +17,9 @@ type Pass struct {
 	slots    []program.Tensor
 	block    []float32
 
+	isFinished []bool   // by slot: see finishSlot
+	finished   []Window // that have not been handed over
+
 	values   []float64 // memory for Part
 	gathered []byte
 }
@@ -49,6 +52,8 @@ func (p *Pass) begin(s *Step, index int, gradient []float32) divide.Microbatch {
 	p.block = grow(p.block, local.bytes)
 	p.slots = slices.Grow(p.slots[:0], len(local.shapes))[:len(local.shapes)]
 	local.bind(p.slots, p.block)
+	p.isFinished = append(p.isFinished[:0], make([]bool, len(p.slots))...)
+	p.finished = p.finished[:0]
 	for i, sum := range s.gradient {
 		if local.offsets[sum.Part] == elsewhere {
 			p.slots[sum.Part] = program.Tensor{Shape: local.shapes[sum.Part], Data: p.window(i)}
@@ -76,25 +81,21 @@ func loadColumn(tensor program.Tensor, samples int, matrix []float32, stride int
 	}
 }
 
-// Compute runs a stage, whose shared values are prepared. The gradient is complete after the last stage.
-func (p *Pass) Compute(r *Runner, shared *Shared, stage int) error {
+// Compute runs a stage, whose shared values are prepared. The gradient is complete after the last stage. Windows that
+// are final earlier go to ready, as in HandOver.
+func (p *Pass) Compute(r *Runner, shared *Shared, stage int, ready Ready) error {
 	s := p.step
-	err := r.call(s.compute[stage][p.variant], s.plan.Stages[stage].Compute[p.variant], shared.slots, p.slots)
-	if err != nil || stage < len(s.Exchanges) || s.Kind != program.Train {
-		return err
+	call := s.plan.Stages[stage].Compute[p.variant]
+	r.final = func(output int) {
+		p.finishSlot(call.Results[output].Index)
+		p.HandOver(ready)
 	}
-	if s.gradient == nil {
-		clear(p.gradient)
+	err := r.call(s.compute[stage][p.variant], call, shared.slots, p.slots)
+	r.final = nil
+	if err == nil && stage == len(s.Exchanges) && s.Kind == program.Train {
+		p.finishGradient()
 	}
-	for i, sum := range s.gradient { // a slot that is several sums lies only in the last of their windows
-		if window, part := p.window(i), p.slots[sum.Part].Data; &window[0] != &part[0] {
-			copy(window, part)
-		}
-	}
-	for _, g := range s.program.guards {
-		g.setFlags(p.gradient)
-	}
-	return nil
+	return err
 }
 
 // Part returns what the microbatch sends in the exchange after a stage. It is valid until the next call.

@@ -93,7 +93,7 @@ func (p *Probe) Run(state State, batch []program.Tensor, team kernel.Team, stop 
 			return nil, err
 		}
 		for i := range passes {
-			if err := passes[i].Compute(runner, shared, stage); err != nil {
+			if err := passes[i].Compute(runner, shared, stage, nil); err != nil {
 				return nil, err
 			}
 		}

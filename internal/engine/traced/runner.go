@@ -15,6 +15,7 @@ type Runner struct {
 	Team kernel.Team // of the threads that help; may be nil
 	Stop func() bool // as in fast.Workspace.Run; may be nil
 
+	final           func(output int) // as in fast.Workspace; may be nil
 	workspace       *fast.Workspace
 	inputs, outputs []program.Tensor
 }
@@ -37,6 +38,7 @@ func (r *Runner) run(plan *fast.Plan, inputs, outputs []program.Tensor) error {
 		r.workspace = fast.NewWorkspace()
 	}
 	r.workspace.Grow(plan)
+	r.workspace.Final = r.final
 	err := r.workspace.Run(plan, inputs, outputs, r.Team, r.Stop)
 	if errors.Is(err, plain.ErrBound) {
 		return ErrBound

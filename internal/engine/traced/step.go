@@ -31,6 +31,8 @@ type Step struct {
 	gradient []divide.Transfer // the last sums that are in Program.Windows, in their order
 	trailer  divide.Exchange   // the rest of the last exchange
 
+	windowsOf map[int][]int // by local slot: the indices of its sums in gradient
+
 	prepare []*fast.Plan   // by stage
 	compute [][]*fast.Plan // by stage and variant
 	update  *fast.Plan     // its outputs are the variables that the step changes, the logs and the violations
@@ -180,12 +182,13 @@ func (s *Step) compile() error {
 	if err := s.measureMessages(); err != nil {
 		return s.failure(err)
 	}
+	s.indexWindows()
 	isSent := s.sentSlots()
-	for _, stage := range s.plan.Stages {
+	for index, stage := range s.plan.Stages {
 		s.prepare = append(s.prepare, fast.Compile(stage.Prepare.Function, fast.Options{}))
 		var variants []*fast.Plan
-		for _, call := range stage.Compute {
-			var options fast.Options
+		for variant, call := range stage.Compute {
+			options := fast.Options{Reported: s.finalOutputs(index, variant, isSent)}
 			for i, slot := range call.Results {
 				if !isSent[slot.Index] {
 					options.Intermediate = append(options.Intermediate, i)

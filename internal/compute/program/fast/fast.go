@@ -47,6 +47,8 @@ type Options struct {
 	// Intermediate lists the outputs that only other functions read. A run saves the pass that makes their NaNs
 	// canonical, since no function can observe the difference.
 	Intermediate []int
+	// Reported lists the outputs that a run passes to Workspace.Final, unless they have no elements.
+	Reported []int
 }
 
 // A compiler has what the graphs of a function and of its bodies share.
@@ -84,7 +86,11 @@ func Compile(f *program.Function, options Options) *Plan {
 	placeAll(arena, steps, lastReads(steps))
 	c.resolvePlaces()
 
-	p.steps, p.maxOperands = withCanonicalNaNs(steps), c.maxOperands
+	reports := reportsAfter(steps, options.Reported, 1+len(inputs))
+	for _, s := range steps {
+		p.steps = append(appendWithCanonicalNaNs(p.steps, s), reports[s]...)
+	}
+	p.maxOperands = c.maxOperands
 	p.memory = Memory{Constants: c.constantBytes, Workspace: arena.len, Thread: c.threadBytes()}
 	return p
 }

@@ -43,7 +43,16 @@ func spoiledTensors(shapes []program.Shape) []program.Tensor {
 
 // differenceFromPlain describes how a function's plan differs from package plain with any of the teams, or returns "".
 func differenceFromPlain(f *program.Function, inputs []program.Tensor, teams ...kernel.Team) string {
-	return differenceOfPlan(Compile(f, Options{}), f, inputs, teams...)
+	return differenceOfPlan(compileReporting(f), f, inputs, teams...)
+}
+
+// compileReporting returns a plan that reports all outputs.
+func compileReporting(f *program.Function) *Plan {
+	var options Options
+	for i := range f.Outputs {
+		options.Reported = append(options.Reported, i)
+	}
+	return Compile(f, options)
 }
 
 func differenceOfPlan(plan *Plan, f *program.Function, inputs []program.Tensor, teams ...kernel.Team) string {
@@ -56,9 +65,14 @@ func differenceOfPlan(plan *Plan, f *program.Function, inputs []program.Tensor, 
 		copies[i] = input.Clone()
 	}
 	for i, team := range teams {
-		got := spoiledTensors(plan.outputs)
+		outputs := spoiledTensors(plan.outputs)
+		got := slices.Clone(outputs)
+		w.Final = func(output int) { // so that a report shows if it is too early, or repeated
+			got[output] = outputs[output].Clone()
+			spoil(outputs[output].Data)
+		}
 		spoil(w.homes[arenaHome])
-		if err := w.Run(plan, copies, got, team, nil); err != nil {
+		if err := w.Run(plan, copies, outputs, team, nil); err != nil {
 			return fmt.Sprintf("team %d: %v", i, err)
 		}
 		if diff := programtest.Diff(got, want); diff != "" {
@@ -126,7 +140,7 @@ func tasksOfType[T task](tasks []task) (found []T) {
 // checkFast returns the plan of a function. It must have the bits of package plain without calling it.
 func checkFast(t *testing.T, f *program.Function) *Plan {
 	t.Helper()
-	plan := Compile(f, Options{})
+	plan := compileReporting(f)
 	for _, slow := range tasksOfType[*fallback](plan.steps) {
 		t.Errorf("package plain computes %s", &slow.op)
 	}

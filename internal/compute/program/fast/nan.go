@@ -33,16 +33,14 @@ func (c *coder) emitCanonicalization() {
 	}
 }
 
-// withCanonicalNaNs returns the tasks of a function's steps, and loops for the outputs that still need it.
-func withCanonicalNaNs(steps []*step) (tasks []task) {
-	for _, s := range steps {
-		tasks = append(tasks, s.task)
-		for _, t := range s.writes {
-			if t.needsCanonicalNaNs && t.len > 0 {
-				code := []instruction{{apply: canonicalizers[t.typ], dst: operand{memory: t, size: t.typ.Size()}}}
-				l := &loop{code: code, len: t.len, span: t.len, chunk: tileLen, tile: tileLen, cost: elementCost(1)}
-				tasks = append(tasks, l)
-			}
+// appendWithCanonicalNaNs appends the task of a function's step, and loops for those of its outputs that still need it.
+func appendWithCanonicalNaNs(tasks []task, s *step) []task {
+	tasks = append(tasks, s.task)
+	for _, t := range s.writes {
+		if t.needsCanonicalNaNs && t.len > 0 {
+			code := []instruction{{apply: canonicalizers[t.typ], dst: operand{memory: t, size: t.typ.Size()}}}
+			l := &loop{code: code, len: t.len, span: t.len, chunk: tileLen, tile: tileLen, cost: elementCost(1)}
+			tasks = append(tasks, l)
 		}
 	}
 	return tasks

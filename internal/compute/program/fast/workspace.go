@@ -13,6 +13,10 @@ import (
 // A Workspace is the memory in which plans run, one at a time. It keeps nothing from run to run, so one workspace
 // serves all stages of all microbatches that a thread computes.
 type Workspace struct {
+	// Final, if not nil, receives each output in Options.Reported as soon as the run neither writes nor reads it again.
+	// It is called on the goroutine of Run, and may overwrite the output.
+	Final func(output int)
+
 	homes   [][]byte // the arena, the inputs and the outputs
 	tensors []program.Tensor
 	scratch kernel.Scratch
