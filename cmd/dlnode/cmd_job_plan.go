@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/spf13/cobra"
 
@@ -18,11 +19,17 @@ type jobPlan struct {
 	Nodes int          `json:"nodes"`
 	Limit string       `json:"limit,omitempty"`
 	Notes []string     `json:"notes"`
+
+	// The expected speedups over one machine: see draft.BatchPlan.
+	Gain       float64 `json:"gain,omitempty"`
+	Bound      string  `json:"bound,omitempty"`
+	PooledGain float64 `json:"pooled_gain,omitempty"`
 }
 
 type plannedBatch struct {
-	Global     int `json:"global"`
-	Microbatch int `json:"microbatch"`
+	Global     int  `json:"global"`
+	Microbatch int  `json:"microbatch"`
+	Pooled     bool `json:"pooled,omitempty"`
 }
 
 type plannedSync struct {
@@ -32,9 +39,8 @@ type plannedSync struct {
 
 type jobPlanCommand struct {
 	*Main
-	machines int
-	link     draft.Link
-	asJSON   bool
+	cluster draft.Cluster
+	asJSON  bool
 }
 
 func newJobPlanCommand(m *Main) *cobra.Command {
@@ -44,12 +50,15 @@ func newJobPlanCommand(m *Main) *cobra.Command {
 		Short: "Print the batch and sync sections that suit a job",
 		Long: "Print the batch and sync sections that suit a job. The file is not changed.\n\n" +
 			"By default, the batch keeps its size, and is split into microbatches as far as that costs one machine\n" +
-			"little. With --machines, both sections are planned as by 'dlnode init', with a forecast of the speedup.",
+			"little. With --machines, both sections are planned as by 'dlnode init', with a forecast of the speedup.\n" +
+			"With --pooled too, each machine takes one of the job's batches in a step, and their gradients are\n" +
+			"averaged. That is the plan of machines= in Python, which also scales the learning rate.",
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error { return cmd.run(ctx, args[0]) }),
 	}
-	addPlanningFlags(c, &cmd.machines, &cmd.link)
+	addClusterFlags(c, &cmd.cluster)
+	c.Flags().BoolVar(&cmd.cluster.Pools, "pooled", false, "give each of the --machines a whole batch of the job")
 	c.Flags().BoolVar(&cmd.asJSON, "json", false,
-		"print JSON: batch, sync, the number of nodes that have work, the limit of that number, and notes")
+		"print JSON: batch, sync, the number of nodes that have work, the limit of that number, notes, and gains")
 	return c
 }
 
@@ -75,8 +84,29 @@ func checkPlanningFlags(machines int, link draft.Link) error {
 	return nil
 }
 
+// addClusterFlags adds --nodes to the planning flags.
+func addClusterFlags(c *cobra.Command, cluster *draft.Cluster) {
+	addPlanningFlags(c, &cluster.Machines, &cluster.Link)
+	c.Flags().IntVar(&cluster.Nodes, "nodes", 1,
+		"without --machines: forecast the speedup of this `number` of nodes, with and without --pooled")
+}
+
+func checkCluster(c draft.Cluster) error {
+	switch {
+	case c.Nodes < 1 || c.Nodes > draft.MaxMachines:
+		return usage("--nodes: %d is not allowed (want 1 to %d)", c.Nodes, draft.MaxMachines)
+	case c.Pools && c.Machines == 1:
+		return usage("--pooled needs --machines with a number above 1")
+	case c.Nodes > 1 && c.Machines != 1:
+		return usage("--nodes cannot be combined with --machines")
+	case c.Nodes > 1:
+		return nil
+	}
+	return checkPlanningFlags(c.Machines, c.Link)
+}
+
 func (cmd *jobPlanCommand) run(ctx context.Context, path string) (err error) {
-	if err := checkPlanningFlags(cmd.machines, cmd.link); err != nil {
+	if err := checkCluster(cmd.cluster); err != nil {
 		return err
 	}
 	j, err := loadJob(path)
@@ -93,11 +123,12 @@ func (cmd *jobPlanCommand) run(ctx context.Context, path string) (err error) {
 		return exit(codeUsage, err)
 	}
 	if t.CheckIsModel() != nil {
-		const text = "a traced step has a fixed batch size and no sync, so there is nothing to plan " +
-			"(machines= of fit divides its batch)"
-		return usage(text)
+		return usage("the batch of a traced step is planned when it is traced (use machines= of fit)")
 	}
-	plan, err := draft.PlanBatch(ctx, t, cmd.machines, cmd.link)
+	if j.Sync != nil && cmd.cluster.Nodes > 1 {
+		return usage("--nodes forecasts exact steps, but the job has sync")
+	}
+	plan, err := draft.PlanBatch(ctx, t, cmd.cluster)
 	if err != nil {
 		return exit(codeData, err)
 	}
@@ -105,14 +136,22 @@ func (cmd *jobPlanCommand) run(ctx context.Context, path string) (err error) {
 	return nil
 }
 
+func (m *Main) planAsJSON(p draft.BatchPlan) jobPlan {
+	notes := []string{}
+	for _, note := range p.Notes {
+		notes = append(notes, m.client.reword(note))
+	}
+	rounded := func(gain float64) float64 { return math.Round(100*gain) / 100 }
+	return jobPlan{
+		Batch: plannedBatch{p.Batch.Global, p.Batch.Microbatch, p.IsPooled}, Sync: (*plannedSync)(p.Sync),
+		Nodes: p.Nodes, Limit: m.client.reword(p.Limit), Notes: notes,
+		Gain: rounded(p.Gain.Factor), Bound: p.Gain.Bound, PooledGain: rounded(p.PooledGain),
+	}
+}
+
 func (cmd *jobPlanCommand) print(p draft.BatchPlan) {
 	if cmd.asJSON {
-		notes := []string{}
-		for _, note := range p.Notes {
-			notes = append(notes, cmd.client.reword(note))
-		}
-		limit := cmd.client.reword(p.Limit)
-		cmd.stdout.json(jobPlan{plannedBatch(p.Batch), (*plannedSync)(p.Sync), p.Nodes, limit, notes})
+		cmd.stdout.json(cmd.planAsJSON(p))
 		return
 	}
 	for _, note := range p.Notes {
@@ -121,7 +160,17 @@ func (cmd *jobPlanCommand) print(p draft.BatchPlan) {
 	if p.Limit != "" {
 		cmd.stdout.printf("# The number of nodes with work is at most %d, because %s.\n", p.Nodes, p.Limit)
 	}
-	cmd.stdout.printf("batch: {global: %d, microbatch: %d}\n", p.Batch.Global, p.Batch.Microbatch)
+	if p.Gain.Factor > 0 {
+		cmd.stdout.printf("# Expect a speedup of about %.1f, bound by %s.\n", p.Gain.Factor, p.Gain.Bound)
+	}
+	if p.PooledGain > 0 {
+		cmd.stdout.printf("# With --machines %d --pooled, expect about %.1f.\n", cmd.cluster.Nodes, p.PooledGain)
+	}
+	pooled := ""
+	if p.IsPooled {
+		pooled = ", pooled: true"
+	}
+	cmd.stdout.printf("batch: {global: %d, microbatch: %d%s}\n", p.Batch.Global, p.Batch.Microbatch, pooled)
 	if s := p.Sync; s != nil && s.VirtualWorkers > 0 {
 		cmd.stdout.printf("sync: {virtual_workers: %d, local_steps: %d}\n", s.VirtualWorkers, s.LocalSteps)
 	} else if s != nil {

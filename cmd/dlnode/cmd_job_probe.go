@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/team"
+	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 	"github.com/dlnode/dlnode/internal/engine/traced"
@@ -23,7 +24,8 @@ import (
 // jobProbeCommand is a part of the Python client's protocol: see docs/design/programs.md.
 type jobProbeCommand struct {
 	*Main
-	machines int
+	cluster    draft.Cluster
+	microbatch int
 }
 
 func newJobProbeCommand(m *Main) *cobra.Command {
@@ -43,14 +45,18 @@ func newJobProbeCommand(m *Main) *cobra.Command {
 			return exit(codeUsage, errors.New("INPUTS needs RESULTS"))
 		}),
 	}
-	c.Flags().IntVar(&cmd.machines, "machines", 1, "`number` of machines that should have work")
+	addClusterFlags(c, &cmd.cluster)
+	c.Flags().IntVar(&cmd.microbatch, "microbatch", 0, "`number` of samples in a microbatch, instead of the default")
 	c.Flags().Bool("json", true, "print JSON, as is the default")
 	return c
 }
 
 func (cmd *jobProbeCommand) read(path string) (*program.File, error) {
-	if err := checkPlanningFlags(cmd.machines, 0); err != nil {
+	if err := checkCluster(cmd.cluster); err != nil {
 		return nil, err
+	}
+	if cmd.microbatch < 0 {
+		return nil, usage("--microbatch: %d is not allowed (want at least 1)", cmd.microbatch)
 	}
 	text, err := files.ReadFile(path, program.MaxFileBytes)
 	if err != nil {
@@ -72,8 +78,12 @@ func (cmd *jobProbeCommand) plan(programPath string) error {
 	if err != nil {
 		return exit(codeUsage, err)
 	}
-	cmd.stdout.json(planOfProgram(step, cmd.machines))
+	cmd.printPlan(file, step)
 	return nil
+}
+
+func (cmd *jobProbeCommand) printPlan(file *program.File, step *traced.Step) {
+	cmd.stdout.json(cmd.planAsJSON(draft.PlanProgram(file, step, cmd.microbatch, cmd.cluster)))
 }
 
 func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, results string) error {
@@ -118,7 +128,7 @@ func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, result
 	if err := overwrite(results, func(w io.Writer) error { return writeTensors(w, written) }); err != nil {
 		return err
 	}
-	cmd.stdout.json(planOfProgram(probe.Main, cmd.machines))
+	cmd.printPlan(file, probe.Main)
 	return nil
 }
 
@@ -150,20 +160,4 @@ func writeTensors(w io.Writer, all []checkpoint.Tensor) error {
 		_, err = w.Write(tensors.Bytes(all[i].Data))
 	}
 	return err
-}
-
-func planOfProgram(step *traced.Step, machines int) jobPlan {
-	microbatch, limit := step.DefaultMicrobatch(machines)
-	plan := jobPlan{Batch: plannedBatch{step.BatchSize, microbatch}, Limit: limit, Notes: []string{}}
-	plan.Nodes = (step.BatchSize + microbatch - 1) / microbatch
-
-	const noticeable = 0.1 // of the work
-	report := step.Report()
-	total := report.DividedWork + report.WholeWork
-	if o := report.Obstacle; o != nil && o.Work > noticeable*total && step.BatchSize > 1 {
-		const text = "each node computes %.0f%% of a step for the whole batch, " +
-			"because the operation %s cannot be divided"
-		plan.Notes = append(plan.Notes, fmt.Sprintf(text, 100*o.Work/total, o))
-	}
-	return plan
 }

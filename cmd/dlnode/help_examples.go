@@ -33,7 +33,7 @@ var exampleArguments = map[string][]string{
 	"data pack":       {"job.yaml packed"},
 	"data verify":     {"packed"},
 	"job eval":        {"job.yaml --outputs outputs.npy"},
-	"job plan":        {"job.yaml", "job.yaml --machines 8 --link 10Gbit"},
+	"job plan":        {"job.yaml", "job.yaml --machines 8 --link 10Gbit", "job.yaml --machines 8 --pooled"},
 	"job show":        {"job.yaml", "job.yaml --summary"},
 	"tokenizer train": {"texts --vocab-size 8000"},
 	"tokenizer show":  {"tokenizer.json 'Where is my parcel?'"},

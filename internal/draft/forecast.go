@@ -63,6 +63,17 @@ type overhead struct {
 	seconds float64
 }
 
+func totalOf(overheads []overhead) (seconds float64) {
+	for _, o := range overheads {
+		seconds += o.seconds
+	}
+	return seconds
+}
+
+func largestOf(overheads []overhead) overhead {
+	return slices.MaxFunc(overheads, func(a, b overhead) int { return cmp.Compare(a.seconds, b.seconds) })
+}
+
 // newForecast returns the forecast for a job in a layout.
 func newForecast(j *job.Job, w Work, l layout) forecast {
 	samples := float64(j.Epochs) * float64(cmp.Or(j.StepsPerEpoch*j.Batch.Global, w.trainingSamples(j)))
@@ -172,7 +183,7 @@ func (f forecast) speedup() float64 { return f.alone / (f.start + f.training()) 
 // limit names the largest overhead.
 func (f forecast) limit() string {
 	all := append([]overhead{{"starting the cluster and copying the model", f.start}}, f.overheads...)
-	return slices.MaxFunc(all, func(a, b overhead) int { return cmp.Compare(a.seconds, b.seconds) }).cause
+	return largestOf(all).cause
 }
 
 func (f forecast) String() string {

@@ -29,25 +29,45 @@ const (
 
 // A BatchPlan has the batch and sync sections for a job that someone else has written.
 type BatchPlan struct {
-	Batch job.Batch
-	Sync  *job.Sync // nil for exact steps
-	Nodes int       // the number of nodes for which a step has work
-	Limit string    // why it has work for no more; only in a plan for one machine
-	Notes []string  // what the plan changes, and its forecast
+	Batch    job.Batch
+	IsPooled bool      // each microbatch is a whole batch of the user
+	Sync     *job.Sync // nil for exact steps
+	Nodes    int       // the number of nodes for which a step has work
+	Limit    string    // why it has work for no more; only in a plan for one machine
+	Notes    []string  // what the plan changes, and its forecast
+
+	Gain       Gain    // of a pooled plan, or of Cluster.Nodes; otherwise zero
+	PooledGain float64 // what a pooled plan for Cluster.Nodes would gain instead
 }
 
 // PlanBatch plans the job of a task. For one machine, it only chooses the microbatch, unless the job file has one, so
-// that the result changes by no more than rounding. For several, it plans as for a first job. link may be 0.
-func PlanBatch(ctx context.Context, t *task.Task, machines int, link Link) (BatchPlan, error) {
+// that the result changes by no more than rounding. For several, it pools the job's batches, or plans as for a first
+// job.
+func PlanBatch(ctx context.Context, t *task.Task, c Cluster) (BatchPlan, error) {
 	j := withoutValidation(t)
 	normalizes := slices.ContainsFunc(t.BatchNorms(), func(l task.BatchNorm) bool { return !l.Synchronized })
-	if machines > 1 {
-		w, err := measureWork(ctx, t, j.Batch.Microbatch)
-		if err != nil {
-			return BatchPlan{}, err
-		}
-		return planForMachines(Request{Machines: machines, Link: link}, j, w, normalizes), nil
+	if c.Machines == 1 && c.Nodes <= 1 {
+		return planForOne(t, normalizes), nil
 	}
+	w, err := measureWork(ctx, t, j.Batch.Microbatch)
+	if err != nil {
+		return BatchPlan{}, err
+	}
+	step, may := stepOfLayers(t, w), scopeOfLayers(j, w)
+	switch {
+	case c.Machines == 1:
+		p := planForOne(t, normalizes)
+		p.forecastNodes(step, may, c)
+		return p, nil
+	case c.Pools:
+		may.mayQuantize = w.Exchanges == 0
+		return planPooled(step, may, c.Machines, c.link()), nil
+	}
+	return planForMachines(Request{Machines: c.Machines, Link: c.Link}, j, w, normalizes), nil
+}
+
+func planForOne(t *task.Task, normalizes bool) BatchPlan {
+	j := withoutValidation(t)
 	var limit string
 	switch {
 	case slices.Contains(j.Given(), "batch.microbatch") || j.Sync != nil || keepsMicrobatch(j):
@@ -58,7 +78,7 @@ func PlanBatch(ctx context.Context, t *task.Task, machines int, link Link) (Batc
 	default:
 		j.Batch.Microbatch, limit = splitBatch(j.Batch.Global, t)
 	}
-	return BatchPlan{Batch: j.Batch, Sync: j.Sync, Nodes: layoutOf(j, 1, link).units(), Limit: limit}, nil
+	return BatchPlan{Batch: j.Batch, Sync: j.Sync, Nodes: j.Units(), Limit: limit}
 }
 
 // splitBatch halves a batch while that costs one machine little. It returns the microbatch, and why it is no smaller.
@@ -85,7 +105,7 @@ func splitBatch(global int, t *task.Task) (microbatch int, limit string) {
 
 func planForMachines(r Request, j *job.Job, w Work, normalizes bool) BatchPlan {
 	l := r.plan(j, w)
-	p := BatchPlan{Batch: l.batch, Nodes: l.units()}
+	p := BatchPlan{Batch: l.batch, Sync: l.sync(), Nodes: l.units()}
 	changes := fmt.Sprintf("For %d machines, the batch has %d samples", r.Machines, l.batch.Global)
 	if l.batch.Global != j.Batch.Global {
 		changes += fmt.Sprintf(" instead of %d", j.Batch.Global)
@@ -93,9 +113,6 @@ func planForMachines(r Request, j *job.Job, w Work, normalizes bool) BatchPlan {
 	changes += fmt.Sprintf(", in microbatches of %d", l.batch.Microbatch)
 	if normalizes {
 		changes += ". Batch normalization uses the statistics of each microbatch"
-	}
-	if l.localSteps > 0 {
-		p.Sync = &job.Sync{LocalSteps: l.localSteps, VirtualWorkers: l.virtualWorkers}
 	}
 	if l.localSteps == 1 {
 		changes += ". Gradients are quantized to 4 bits (sync)"

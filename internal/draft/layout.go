@@ -43,6 +43,14 @@ func (l layout) synced(localSteps, virtualWorkers int) layout {
 	return l
 }
 
+// sync returns the sync section of the layout, or nil if it has none.
+func (l layout) sync() *job.Sync {
+	if l.localSteps == 0 {
+		return nil
+	}
+	return &job.Sync{LocalSteps: l.localSteps, VirtualWorkers: l.virtualWorkers}
+}
+
 // fleets describes which numbers of machines suit a layout with one virtual worker for each machine. It returns "" for
 // other layouts.
 func (l layout) fleets() string {

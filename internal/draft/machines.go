@@ -124,21 +124,30 @@ func (r Request) multiplyBatch(j *job.Job, w Work) layout {
 
 // longestRound returns the largest number of local steps for a job in a layout, or 0 if the job cannot have rounds.
 func longestRound(j *job.Job, w Work, l layout) int {
-	if w.IsTable { // even the shortest rounds end far above one machine's loss (bench/tables/README.md)
-		return 0
-	}
 	steps := cmp.Or(j.StepsPerEpoch, (w.trainingSamples(j)+l.batch.Global-1)/l.batch.Global)
 	epochs := j.Epochs
 	if stop := j.EarlyStopping; stop != nil {
 		epochs = min(epochs, stop.Patience+1)
 	}
-	isAdam := j.Optimizer.Kind() == "adam" || j.Optimizer.Kind() == recipe.AdamW
 	isLong := steps*epochs >= minStepsInRounds && 2*steps >= localSteps
-	if !isAdam || !isLong || j.TrainableFrom != "" || w.RowParams > 0 || task.JobHasPeriods(&j.Maths) {
+	if !isLong || !allowsRounds(j, w) {
 		return 0
 	}
-	forLink := max(localSteps, int(localSteps*Gigabit/l.link))
-	return min(forLink, slowLocalSteps, 2*steps)
+	return min(longestRoundOn(l.link), 2*steps)
+}
+
+// allowsRounds reports whether the model, the data and the optimizer of a job suit rounds of local steps.
+func allowsRounds(j *job.Job, w Work) bool {
+	if w.IsTable { // even the shortest rounds end far above one machine's loss (bench/tables/README.md)
+		return false
+	}
+	isAdam := j.Optimizer.Kind() == "adam" || j.Optimizer.Kind() == recipe.AdamW
+	return isAdam && j.TrainableFrom == "" && w.RowParams == 0 && !task.JobHasPeriods(&j.Maths)
+}
+
+// longestRoundOn returns the largest number of local steps for a link.
+func longestRoundOn(link Link) int {
+	return min(max(localSteps, int(localSteps*Gigabit/link)), slowLocalSteps)
 }
 
 // layOut sets the layout and the learning rate of f for the machines. j is f with the settings.

@@ -15,9 +15,9 @@ const (
 	leastLoopSamples  = 16      // with fewer, the products in the loop of a recurrent layer are slow
 )
 
-// DefaultMicrobatch returns a size that gives several machines work, and costs a single one little. With more than one
-// machine, it gives each a microbatch instead, as far as there are samples. limit says why it is not smaller.
-func (s *Step) DefaultMicrobatch(machines int) (size int, limit string) {
+// DefaultMicrobatch returns a size that gives several machines work, and costs a single one little. limit says why it is
+// not smaller.
+func (s *Step) DefaultMicrobatch() (size int, limit string) {
 	count, limit := usualMicrobatches, "a traced step has at most 8 microbatches by default"
 	affordable := s.plan.Report.DividedWork / float64(leastWork+workPerElement*int64(s.program.GradientLen()))
 	if affordable < usualMicrobatches {
@@ -28,9 +28,6 @@ func (s *Step) DefaultMicrobatch(machines int) (size int, limit string) {
 	}
 	for count&(count-1) != 0 { // a power of two suits most batches and most numbers of cores
 		count &= count - 1
-	}
-	if machines > 1 {
-		count = machines
 	}
 	if count >= s.BatchSize {
 		return 1, "each sample is a microbatch"

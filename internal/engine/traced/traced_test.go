@@ -111,7 +111,7 @@ func TestRandomStepsHaveTheBitsOfTheirPlans(t *testing.T) {
 
 func TestTheDefaultMicrobatchFollowsTheWork(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ width, machines, want int }{{4, 1, 32}, {1 << 17, 1, 4}, {4, 5, 7}, {4, 64, 1}} {
+	for _, c := range []struct{ width, want int }{{4, 32}, {1 << 17, 4}} {
 		var b programtest.Builder
 		weight, x := b.Input(program.Float32.Of()), b.Input(program.Float32.Of(32, c.width))
 		f, err := b.Function(b.Apply(program.Add, weight, b.Reduce(program.Add, b.Apply(program.Exp, x), 0, 1)))
@@ -122,7 +122,7 @@ func TestTheDefaultMicrobatchFollowsTheWork(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, limit := probe.Main.DefaultMicrobatch(c.machines); got != c.want {
+		if got, limit := probe.Main.DefaultMicrobatch(); got != c.want {
 			t.Errorf("%+v: got %d, because %s", c, got, limit)
 		}
 	}
