@@ -15,8 +15,8 @@ const (
 	leastLoopSamples  = 16      // with fewer, the products in the loop of a recurrent layer are slow
 )
 
-// DefaultMicrobatch returns a size that gives several machines work, and costs a single one little. limit says why it is
-// not smaller.
+// DefaultMicrobatch returns a size that gives several machines work, and costs a single one little. limit says why
+// it is not smaller.
 func (s *Step) DefaultMicrobatch() (size int, limit string) {
 	count, limit := usualMicrobatches, "a traced step has at most 8 microbatches by default"
 	affordable := s.plan.Report.DividedWork / float64(leastWork+workPerElement*int64(s.program.GradientLen()))
