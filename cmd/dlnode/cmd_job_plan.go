@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 
 	"github.com/spf13/cobra"
@@ -27,9 +28,9 @@ type jobPlan struct {
 }
 
 type plannedBatch struct {
-	Global     int  `json:"global"`
-	Microbatch int  `json:"microbatch"`
-	Pooled     bool `json:"pooled,omitempty"`
+	Global     int `json:"global"`
+	Microbatch int `json:"microbatch"`
+	Pooled     int `json:"pooled,omitempty"`
 }
 
 type plannedSync struct {
@@ -51,7 +52,7 @@ func newJobPlanCommand(m *Main) *cobra.Command {
 		Long: "Print the batch and sync sections that suit a job. The file is not changed.\n\n" +
 			"By default, the batch keeps its size, and is split into microbatches as far as that costs one machine\n" +
 			"little. With --machines, both sections are planned as by 'dlnode init', with a forecast of the speedup.\n" +
-			"With --pooled too, each machine takes one of the job's batches in a step, and their gradients are\n" +
+			"With --pooled too, each machine takes one of the job's batches at a time, and their gradients are\n" +
 			"averaged. That is the plan of machines= in Python, which also scales the learning rate.",
 		RunE: untilCtrlC(func(ctx context.Context, args []string) error { return cmd.run(ctx, args[0]) }),
 	}
@@ -143,7 +144,7 @@ func (m *Main) planAsJSON(p draft.BatchPlan) jobPlan {
 	}
 	rounded := func(gain float64) float64 { return math.Round(100*gain) / 100 }
 	return jobPlan{
-		Batch: plannedBatch{p.Batch.Global, p.Batch.Microbatch, p.IsPooled}, Sync: (*plannedSync)(p.Sync),
+		Batch: plannedBatch{p.Batch.Global, p.Batch.Microbatch, p.Pooled}, Sync: (*plannedSync)(p.Sync),
 		Nodes: p.Nodes, Limit: m.client.reword(p.Limit), Notes: notes,
 		Gain: rounded(p.Gain.Factor), Bound: p.Gain.Bound, PooledGain: rounded(p.PooledGain),
 	}
@@ -167,8 +168,8 @@ func (cmd *jobPlanCommand) print(p draft.BatchPlan) {
 		cmd.stdout.printf("# With --machines %d --pooled, expect about %.1f.\n", cmd.cluster.Nodes, p.PooledGain)
 	}
 	pooled := ""
-	if p.IsPooled {
-		pooled = ", pooled: true"
+	if p.Pooled > 0 {
+		pooled = fmt.Sprint(", pooled: ", p.Pooled)
 	}
 	cmd.stdout.printf("batch: {global: %d, microbatch: %d%s}\n", p.Batch.Global, p.Batch.Microbatch, pooled)
 	if s := p.Sync; s != nil && s.VirtualWorkers > 0 {

@@ -29,12 +29,12 @@ const (
 
 // A BatchPlan has the batch and sync sections for a job that someone else has written.
 type BatchPlan struct {
-	Batch    job.Batch
-	IsPooled bool      // each microbatch is a whole batch of the user
-	Sync     *job.Sync // nil for exact steps
-	Nodes    int       // the number of nodes for which a step has work
-	Limit    string    // why it has work for no more; only in a plan for one machine
-	Notes    []string  // what the plan changes, and its forecast
+	Batch  job.Batch
+	Pooled int       // the number of batches that an update pools; 0 for none
+	Sync   *job.Sync // nil for exact steps
+	Nodes  int       // the number of nodes for which a step has work
+	Limit  string    // why it has work for no more; only in a plan for one machine
+	Notes  []string  // what the plan changes, and its forecast
 
 	Gain       Gain    // of a pooled plan, or of Cluster.Nodes; otherwise zero
 	PooledGain float64 // what a pooled plan for Cluster.Nodes would gain instead

@@ -51,7 +51,8 @@ func planPooled(s userStep, may scope, machines int, link Link) BatchPlan {
 	if length := min(epochSteps, longestRoundOn(link)); may.mayQuantize && may.mayRound && length >= fewestLocalSteps {
 		consider(exact.synced(length, machines))
 	}
-	return BatchPlan{Batch: chosen.batch, IsPooled: true, Sync: chosen.sync(), Nodes: machines, Gain: gain}
+	batch := job.Batch{Global: s.batch, Microbatch: s.batch}
+	return BatchPlan{Batch: batch, Pooled: machines, Sync: chosen.sync(), Nodes: machines, Gain: gain}
 }
 
 // forecastNodes adds the gains of the cluster's nodes to a plan that keeps the user's batch.

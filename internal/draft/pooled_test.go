@@ -44,7 +44,7 @@ func TestPooledBatchesSendNoLessThanTheLinkAllows(t *testing.T) {
 		if p.Sync != nil {
 			got = *p.Sync
 		}
-		if got != c.want || p.Batch.Global != 256 || p.Batch.Microbatch != 32 || p.Nodes != 8 {
+		if got != c.want || p.Pooled != 8 || p.Batch.Global != 32 || p.Batch.Microbatch != 32 || p.Nodes != 8 {
 			t.Errorf("%s: got %+v with the sync %+v, want %+v", name, p, got, c.want)
 		}
 	}
