@@ -56,6 +56,15 @@
 // without a header from every rank. Its frames are buffered, up to a limit, until Start. Any other unexpected frame is an
 // error.
 //
+// # Express ops
+//
+// The computation of an Open op may itself need all-reduces, as a synchronized batch normalization does. A [Group] runs
+// these on a second Reducer, over the same links: see Op.Express. Frames stay in order within each of the two lanes,
+// but a driver should let express frames overtake the others.
+//
+//	ordinary   Start ── Ready ── Ready ───── Ready ── Head ── Done
+//	express         Start ─ Done    Start ─ Done
+//
 // # Checksum of the totals
 //
 // A bit may flip in memory or in transit, and all ranks would get the same wrong total. So the owner of a segment adds

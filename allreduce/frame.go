@@ -45,14 +45,17 @@ func (k Kind) String() string {
 const FrameOverhead = 48
 
 // frameVersion is the first byte of every frame. It changes with the layout.
-const frameVersion = 4
+const frameVersion = 5
+
+// expressBit is Frame.Express in the byte of the kind.
+const expressBit = 1 << 7
 
 // Frame is a message between two ranks.
 //
 // On the wire, all integers little-endian:
 //
 //	offset  0: version    1 byte
-//	        1: kind       1 byte
+//	        1: kind       1 byte, whose highest bit is Express
 //	        2: algorithm  1 byte
 //	        3: encoding   1 byte
 //	        4: chunk      4 bytes
@@ -68,6 +71,7 @@ const frameVersion = 4
 type Frame struct {
 	Fence     Fence
 	Seq       uint64 // number of the op within its view, from 1; 0 in frames outside of ops
+	Express   bool   // it belongs to an express op, and may overtake frames that don't
 	Kind      Kind
 	Algorithm Algorithm // of the op; Auto outside of ops
 	Encoding  Encoding  // of the payload
@@ -189,7 +193,11 @@ func (f Frame) Append(dst []byte) []byte { return append(f.AppendHead(dst), f.Pa
 
 // AppendHead appends the frame header, which precedes the payload.
 func (f Frame) AppendHead(dst []byte) []byte {
-	dst = append(dst, frameVersion, byte(f.Kind), byte(f.Algorithm), byte(f.Encoding))
+	kind := byte(f.Kind)
+	if f.Express {
+		kind |= expressBit
+	}
+	dst = append(dst, frameVersion, kind, byte(f.Algorithm), byte(f.Encoding))
 	dst = binary.LittleEndian.AppendUint32(dst, f.Chunk)
 	dst = binary.LittleEndian.AppendUint32(dst, f.Segment)
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(f.Payload)))
@@ -312,7 +320,8 @@ func parseHead(b []byte) (Frame, error) {
 		return Frame{}, fmt.Errorf("allreduce: unsupported frame version %d, expected %d", b[0], frameVersion)
 	}
 	f := Frame{
-		Kind:      Kind(b[1]),
+		Express:   b[1]&expressBit != 0,
+		Kind:      Kind(b[1] &^ expressBit),
 		Algorithm: Algorithm(b[2]),
 		Encoding:  Encoding(b[3]),
 		Chunk:     binary.LittleEndian.Uint32(b[4:]),
@@ -335,8 +344,12 @@ func parseHead(b []byte) (Frame, error) {
 
 // String describes the frame for errors and logs, without its payload.
 func (f Frame) String() string {
-	return fmt.Sprintf("frame (view %v, op %d, %v, %v, chunk %d, segment %d, %d bytes)",
-		f.Fence, f.Seq, f.Algorithm, f.Kind, f.Chunk, f.Segment, f.size())
+	op := "op"
+	if f.Express {
+		op = "express op"
+	}
+	return fmt.Sprintf("frame (view %v, %s %d, %v, %v, chunk %d, segment %d, %d bytes)",
+		f.Fence, op, f.Seq, f.Algorithm, f.Kind, f.Chunk, f.Segment, f.size())
 }
 
 // ClosingNote is the payload of a Closing frame: why a group ends. The node that saw the first cause writes it.

@@ -47,26 +47,51 @@ type Outlet interface {
 // A link carries frames in both directions. One end opens it (see Opens), the other admits it. The first failure ends the group
 // permanently, and is the one that is reported.
 type Group struct {
-	cfg    GroupConfig
-	outlet Outlet
-	sum    *Reducer
-	peers  []int     // that this member has links to
-	up     []bool    // by rank: the link is up
-	out    []float32 // of the op in progress
-	inOp   bool
-	ended  bool
-	note   ClosingNote
+	cfg      GroupConfig
+	outlet   Outlet
+	ordinary lane
+	express  lane   // see Op.Express
+	peers    []int  // that this member has links to
+	up       []bool // by rank: the link is up
+	ended    bool
+	note     ClosingNote
 }
+
+// A lane runs one op at a time.
+type lane struct {
+	*Reducer
+	out  []float32 // of the op in progress
+	inOp bool
+}
+
+func newLane(cfg GroupConfig) lane {
+	r := New(cfg.Config)
+	r.prefer(cfg.Preferred)
+	return lane{Reducer: r}
+}
+
+// hasAllInput reports whether an op is in progress that has this member's header.
+func (l *lane) hasAllInput() bool { return l.inOp && l.arrived[l.cfg.Rank] }
+
+func (g *Group) lane(isExpress bool) *lane {
+	if isExpress {
+		return &g.express
+	}
+	return &g.ordinary
+}
+
+// awaitedLane returns the lane whose result is due next.
+func (g *Group) awaitedLane() *lane { return g.lane(g.express.inOp) }
 
 // NewGroup returns a group whose links are not up yet. It panics as New does, and if a member has no name.
 func NewGroup(cfg GroupConfig, outlet Outlet) *Group {
 	c := cfg.Config
-	sum := New(c)
-	sum.prefer(cfg.Preferred)
+	g := &Group{cfg: cfg, outlet: outlet, ordinary: newLane(cfg), express: newLane(cfg)}
 	if len(cfg.Names) != c.World || slices.Contains(cfg.Names, "") {
 		panic("allreduce: a group needs a name for each member")
 	}
-	return &Group{cfg: cfg, outlet: outlet, sum: sum, peers: peersOf(c.Rank, c.World, c.Zones), up: make([]bool, c.World)}
+	g.peers, g.up = peersOf(c.Rank, c.World, c.Zones), make([]bool, c.World)
+	return g
 }
 
 // Ended returns how the group ended, if it has.
@@ -79,20 +104,21 @@ func (g *Group) Peers() []int { return g.peers }
 func (g *Group) Up(peer int) bool { return g.up[peer] }
 
 // Computing reports whether no op is in progress, so the others wait for this member.
-func (g *Group) Computing() bool { return !g.inOp }
+func (g *Group) Computing() bool { return !g.awaitedLane().inOp }
 
 // Waiting reports whether an op is in progress to which this member has contributed all its input, ending with the header.
-func (g *Group) Waiting() bool { return g.inOp && g.sum.arrived[g.cfg.Config.Rank] }
+func (g *Group) Waiting() bool { return g.awaitedLane().hasAllInput() }
 
 // Awaited lists the peers that the op in progress is waiting for: those whose own header or summand is missing
 // or, if there are none, those that still have to forward something.
 func (g *Group) Awaited() (peers []int) {
-	if !g.inOp {
+	l := g.awaitedLane()
+	if !l.inOp {
 		return nil
 	}
 	worst := Others
 	for _, p := range g.peers {
-		switch d := g.sum.Owes(p); {
+		switch d := l.Owes(p); {
 		case d > worst:
 			worst, peers = d, append(peers[:0], p)
 		case d == worst:
@@ -103,64 +129,79 @@ func (g *Group) Awaited() (peers []int) {
 }
 
 // SetModel sets what this member reports about its links; see Model.
-func (g *Group) SetModel(m Model) { g.sum.SetModel(m) }
+func (g *Group) SetModel(m Model) {
+	g.ordinary.SetModel(m)
+	g.express.SetModel(m)
+}
 
-// Algorithm returns the algorithm of the op last started.
-func (g *Group) Algorithm() Algorithm { return g.sum.Algorithm() }
+// Algorithm returns the algorithm of the op last started, apart from express ones.
+func (g *Group) Algorithm() Algorithm { return g.ordinary.Algorithm() }
 
 // Start begins the next op; see Op. The links need not be up yet. If the group has ended, the op is dropped.
-// Start panics as Reducer.Start does.
+// Start panics as Reducer.Start does, and while a result is due: only an Open op without its header may be in progress.
 func (g *Group) Start(op Op) {
 	if g.ended {
 		return
 	}
-	g.out, g.inOp = op.Out, true
-	from, err := g.sum.Start(op, g.outlet.Send)
-	g.settle(from, err)
+	if g.Waiting() {
+		panic(fmt.Sprintf("allreduce: op %d started while op %d is in progress", op.Seq, g.awaitedLane().Seq()))
+	}
+	l := g.lane(op.Express)
+	l.out, l.inOp = op.Out, true
+	g.settle(l.Start(op, g.outlet.Send))
 }
 
 // Ready marks elements of an open op as final; see Reducer.Ready. It does nothing if the group has ended.
 func (g *Group) Ready(lo, hi int) {
 	if !g.ended {
-		g.sum.Ready(lo, hi, g.outlet.Send)
+		g.ordinary.Ready(lo, hi, g.outlet.Send)
 		g.settle(0, nil)
 	}
 }
 
-// Head passes the header of an open op. It does nothing if the group has ended.
+// Head passes the header of an open op. It does nothing if the group has ended, and panics during an express op.
 func (g *Group) Head(header []byte) {
+	if g.express.inOp {
+		panic("allreduce: Head called during an express op")
+	}
 	if !g.ended {
-		g.sum.Head(header, g.outlet.Send)
+		g.ordinary.Head(header, g.outlet.Send)
 		g.settle(0, nil)
 	}
 }
 
-// Receive processes a frame from a peer, in the order in which that peer sent them.
+// Receive processes a frame from a peer, in the order in which that peer sent those of its lane.
 func (g *Group) Receive(from int, f Frame) {
 	switch {
 	case g.ended:
 	case f.Kind == Closing:
 		g.closedBy(from, f)
 	default:
-		g.settle(from, g.sum.Receive(from, f, g.outlet.Send))
+		g.settle(from, g.lane(f.Express).Receive(from, f, g.outlet.Send))
 	}
 }
 
 // Defer leaves large tasks to the driver; see Reducer.Defer.
-func (g *Group) Defer() { g.sum.Defer() }
+func (g *Group) Defer() {
+	g.ordinary.Defer()
+	g.express.Defer()
+}
 
 // NextTask returns a task that the driver must run and complete, or nil. A group that has ended has none.
 func (g *Group) NextTask() *Task {
 	if g.ended {
 		return nil
 	}
-	return g.sum.NextTask()
+	if t := g.express.NextTask(); t != nil {
+		return t
+	}
+	return g.ordinary.NextTask()
 }
 
 // Complete continues after a task has run. It does nothing if the group has ended.
 func (g *Group) Complete(t *Task) {
 	if !g.ended {
-		g.settle(g.sum.Complete(t, g.outlet.Send))
+		g.settle(t.r.Complete(t, g.outlet.Send))
 	}
 }
 
@@ -187,7 +228,8 @@ func (g *Group) Taken(peer int) { g.isUp(peer) }
 func (g *Group) isUp(peer int) {
 	g.up[peer] = true
 	if !slices.ContainsFunc(g.peers, func(p int) bool { return !g.up[p] }) {
-		g.sum.Linked()
+		g.ordinary.Linked()
+		g.express.Linked()
 	}
 }
 
@@ -241,13 +283,14 @@ func (g *Group) settle(from int, err error) {
 		g.Protocol(from, err)
 		return
 	}
-	headers, ok := g.sum.Done()
-	if !ok || !g.inOp {
+	l := g.awaitedLane()
+	headers, ok := l.Done()
+	if !ok || !l.inOp {
 		return
 	}
-	out := g.out
-	g.out, g.inOp = nil, false
-	g.outlet.Done(g.sum.Seq(), headers, g.sum.Total(), out)
+	out := l.out
+	l.out, l.inOp = nil, false
+	g.outlet.Done(l.Seq(), headers, l.Total(), out)
 }
 
 // closedBy ends the group with the note of a peer.
@@ -270,6 +313,7 @@ func (g *Group) end(note ClosingNote) {
 		return
 	}
 	g.ended, g.note = true, note
-	g.out, g.inOp = nil, false
+	g.ordinary.out, g.ordinary.inOp = nil, false
+	g.express.out, g.express.inOp = nil, false
 	g.outlet.End(note)
 }

@@ -23,6 +23,10 @@ type Op struct {
 	// marks ranges as final with Reducer.Ready. Until then they belong to the caller.
 	Open bool
 
+	// Express lets a [Group] run the op while an Open op awaits its header, and send its frames first. It is for small
+	// ops that the computation of the Open op waits for. Express ops have their own sequence of Seq, and are not Open.
+	Express bool
+
 	// Algorithm is the schedule to use; Auto leaves the choice to Reducer.Choose. The Ring is
 	// used anyway until every rank has reported that all of its links are up.
 	Algorithm Algorithm
@@ -178,6 +182,8 @@ func (r *Reducer) check(op Op) {
 		panic(fmt.Sprintf("allreduce: op %d: %d elements, at most %d", op.Seq, len(op.Vec), r.cfg.MaxElements))
 	case op.Open && op.Header != nil:
 		panic(fmt.Sprintf("allreduce: op %d: open, but with a header", op.Seq))
+	case op.Open && op.Express:
+		panic(fmt.Sprintf("allreduce: op %d: both open and express", op.Seq))
 	case op.Finish == nil && len(op.Vec) > 0:
 		panic(fmt.Sprintf("allreduce: op %d: Finish is missing", op.Seq))
 	case op.Align > 1 && (finishBlock%op.Align != 0 || r.cfg.SegmentBytes/8%op.Align != 0):
@@ -320,7 +326,8 @@ func (r *Reducer) sendSum(i int, emit Emit) {
 // frame returns a frame of the op in progress, about the i-th segment.
 func (r *Reducer) frame(kind Kind, chunk, i int, payload []byte) Frame {
 	f := Frame{
-		Fence: r.cfg.Fence, Seq: r.seq, Kind: kind, Algorithm: r.plan.Algorithm, Chunk: uint32(chunk), Payload: payload,
+		Fence: r.cfg.Fence, Seq: r.seq, Express: r.op.Express,
+		Kind: kind, Algorithm: r.plan.Algorithm, Chunk: uint32(chunk), Payload: payload,
 	}
 	if kind != Header {
 		f.Segment = uint32(i - r.first[r.segments[i].chunk])

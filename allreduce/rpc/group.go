@@ -56,8 +56,9 @@ type Group struct {
 	links    []*link // by rank; nil where there is no link
 	activity groupActivity
 
-	mu         sync.Mutex // guards machine, result, delivering, near and far
+	mu         sync.Mutex // guards the following fields up to far
 	machine    *allreduce.Group
+	inExpress  bool               // an express op is in progress
 	result     *result            // of a completed op, until Done is called
 	delivering bool               // Done is running
 	delivered  sync.Cond          // signalled when delivering becomes false
@@ -67,8 +68,9 @@ type Group struct {
 	packers    [2]packer // for partial sums, and for results
 	poller     *poller
 
-	inUse   atomic.Int64  // payloads that gRPC has not released
-	drained notify.Signal // inUse has become 0
+	inUse        atomic.Int64 // payloads that gRPC has not released, apart from those of express ops
+	expressInUse atomic.Int64
+	drained      notify.Signal // one of the two has become 0
 
 	// shared is written after a payload is copied to shared memory, and read before a frame is received. A peer's answer may overwrite
 	// that payload, and Go's memory model does not order what passes through another process.
@@ -88,7 +90,8 @@ type result struct {
 	headers [][]byte
 	total   uint64
 	out     []float32
-	since   int64 // when it was complete
+	since   int64         // when it was complete
+	inUse   *atomic.Int64 // counts its payloads that gRPC has not released
 }
 
 // StartGroup starts the group of a view and returns immediately. Streams are opened in the background, and ops may be started
@@ -135,12 +138,13 @@ func (g *Group) open() {
 }
 
 // Start begins the next op; see allreduce.Op. It does not block. If the group has ended, the op is dropped, and
-// Down is called. It panics if an op is in progress.
+// Down is called. It panics as allreduce.Group.Start does.
 func (g *Group) Start(op allreduce.Op) {
 	g.move(func() {
 		if _, ended := g.machine.Ended(); !ended {
 			g.activity.started(op.Seq)
 		}
+		g.inExpress = op.Express
 		g.machine.Start(op)
 	})
 }
@@ -219,7 +223,7 @@ func (g *Group) deliver(force bool) {
 	for force && g.delivering {
 		g.delivered.Wait()
 	}
-	for !g.delivering && g.result != nil && (force || g.inUse.Load() == 0) {
+	for !g.delivering && g.result != nil && (force || g.result.inUse.Load() == 0) {
 		r := g.result
 		g.result, g.delivering = nil, true
 		g.mu.Unlock()
@@ -283,6 +287,9 @@ func (o outlet) Send(to []int, f allreduce.Frame) {
 	packer, nth := o.g.packerFor(f), 0
 	for _, rank := range to {
 		l := o.g.links[rank]
+		if f.Express {
+			l.limitUnsent()
+		}
 		if l.copies(f) {
 			l.queue.addSmall(f)
 			continue
@@ -290,7 +297,7 @@ func (o outlet) Send(to []int, f allreduce.Frame) {
 		if nth == 0 {
 			nth = packer.count()
 		}
-		c := outgoing{large: f, payload: l.inPlace(f.Payload)}
+		c := outgoing{large: f, payload: l.inPlace(f)}
 		if packs, speed := o.g.shouldPack(l, packer); packs {
 			if packing == nil {
 				packing = &sharedPacking{packer: packer, nth: nth, link: speed}
@@ -304,28 +311,42 @@ func (o outlet) Send(to []int, f allreduce.Frame) {
 	}
 }
 
-// inPlace returns a buffer of memory that belongs to an op, and counts it as in use until gRPC has released it.
-func (l *link) inPlace(b []byte) mem.Buffer {
+// inPlace returns a buffer with the payload of an op's frame, and counts it as in use until gRPC has released it.
+func (l *link) inPlace(f allreduce.Frame) mem.Buffer {
+	b, release := f.Payload, l.release
+	if f.Express {
+		release = l.releaseExpress
+	}
 	if mem.IsBelowBufferPoolingThreshold(len(b)) {
 		panic(fmt.Sprintf("rpc: gRPC would never release a payload of %d bytes", len(b)))
 	}
 	l.inUse.Add(1)
-	l.g.inUse.Add(1)
-	return mem.NewBuffer(&b, l.release)
+	l.g.inUseOf(f.Express).Add(1)
+	return mem.NewBuffer(&b, release)
 }
 
-// released is called when gRPC has released a buffer of inPlace.
-func (l *link) released(*[]byte) {
-	l.inUse.Add(-1)
-	if l.g.inUse.Add(-1) <= 0 {
-		l.g.drained.Send()
+// inUseOf returns the counter for the payloads of a lane.
+func (g *Group) inUseOf(isExpress bool) *atomic.Int64 {
+	if isExpress {
+		return &g.expressInUse
+	}
+	return &g.inUse
+}
+
+// releasing returns what gRPC calls when it has released a buffer of inPlace that a counter of the group has.
+func (l *link) releasing(inUse *atomic.Int64) onRelease {
+	return func(*[]byte) {
+		l.inUse.Add(-1)
+		if inUse.Add(-1) <= 0 {
+			l.g.drained.Send()
+		}
 	}
 }
 
 // Done keeps a result until deliver passes it on.
 func (o outlet) Done(seq uint64, headers [][]byte, total uint64, out []float32) {
-	o.g.activity.completed()
-	o.g.result = &result{seq, headers, total, out, o.g.activity.now()}
+	o.g.result = &result{seq, headers, total, out, o.g.activity.now(), o.g.inUseOf(o.g.inExpress)}
+	o.g.inExpress = false
 }
 
 // End makes all goroutines send the closing note and return.

@@ -45,9 +45,6 @@ func (a *groupActivity) started(seq uint64) {
 	a.opStarted.Store(a.now())
 }
 
-// completed is called when the op is complete.
-func (a *groupActivity) completed() { a.opStarted.Store(0) }
-
 // received counts a frame with a payload of n bytes.
 func (l *linkActivity) received(a *groupActivity, n int) {
 	l.framesIn.Add(1)

@@ -28,6 +28,12 @@ func reduce(t *testing.T, nodes []*node, seq uint64, length int) {
 	for _, n := range nodes {
 		n.group.Start(n.op(seq, length))
 	}
+	expectSums(t, nodes, seq, length)
+}
+
+// expectSums waits for the result of an op on all nodes, and checks it.
+func expectSums(t *testing.T, nodes []*node, seq uint64, length int) {
+	t.Helper()
 	for _, n := range nodes {
 		r := wait(t, "result of "+n.id, n.done)
 		if r.seq != seq || len(r.headers) != len(nodes) || len(r.out) != length {

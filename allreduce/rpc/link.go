@@ -42,18 +42,20 @@ type link struct {
 	queue    *sendQueue
 	activity linkActivity
 	inUse    atomic.Int64 // payloads that gRPC has not released
-	release  onRelease    // link.released, which is allocated once
 
-	pieces         [][]byte // for the reader, of the current message
-	measurement    measurement
-	memory         *samehost.Memory // shared with the peer, or nil; this and the next three are set when the link comes up, with the group's lock held
-	transport      Transport
-	socket         net.Conn // nil before the link is up
-	local          bool     // the peer is on this machine
-	trusted        bool     // and needs no TLS
-	load           rateMeter
-	probesReceived int
-	nextDue        bool // the reader should start the next step of the measurement
+	release, releaseExpress onRelease // see releasing; they are allocated once
+
+	pieces          [][]byte // for the reader, of the current message
+	measurement     measurement
+	memory          *samehost.Memory // shared with the peer, or nil; this and the next three are set when the link comes up, with the group's lock held
+	transport       Transport
+	socket          net.Conn // nil before the link is up
+	local           bool     // the peer is on this machine
+	trusted         bool     // and needs no TLS
+	load            rateMeter
+	isUnsentLimited bool // see limitUnsent
+	probesReceived  int
+	nextDue         bool // the reader should start the next step of the measurement
 
 	// These belong to the goroutine that sends.
 	streamSent uint64 // messages sent over the stream so far
@@ -66,7 +68,7 @@ type link struct {
 
 func newLink(g *Group, rank int) *link {
 	l := &link{g: g, rank: rank, queue: newSendQueue()}
-	l.release = l.released
+	l.release, l.releaseExpress = l.releasing(&g.inUse), l.releasing(&g.expressInUse)
 	return l
 }
 

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/samehost"
+	"github.com/dlnode/dlnode/internal/sys/socket"
 )
 
 const (
@@ -20,6 +22,9 @@ const (
 	smallMessage = 32 << 10
 	// directLimit is the maximum number of bytes in use by gRPC at which a message is sent without the link's goroutine.
 	directLimit = 32 << 10
+	// unsentLimit is the maximum number of bytes that wait in the socket of a link with express frames. These cannot
+	// overtake them, while a lower limit would leave the link idle whenever its goroutine waits for a CPU.
+	unsentLimit = 256 << 10
 )
 
 // outgoing is a message to send. Either small or payload is set.
@@ -33,7 +38,7 @@ type outgoing struct {
 }
 
 // sendQueue holds the messages for one peer. A small message is sent directly by the goroutine that produced it, if no
-// other one is sending; the rest is sent by the link's own goroutine.
+// other one is sending; the rest is sent by the link's own goroutine. Express messages overtake the others.
 //
 // The queue needs no bound: large frames stay in the memory of the op. With a bound, all ranks could
 // block each other, each waiting to send and none receiving.
@@ -48,9 +53,11 @@ type sendQueue struct {
 	idle     *sync.Cond // signalled when sending becomes false
 	stream   stream     // nil until the link is up
 	messages []outgoing
+	express  []outgoing
 	sending  bool // a goroutine is sending
 	closed   bool // new messages are dropped
-	spare    []outgoing
+
+	spare, spareExpress []outgoing // the memory of lists that were sent
 
 	inUse atomic.Int64 // bytes of messages that gRPC has not released
 
@@ -80,6 +87,30 @@ func (l *link) copies(f allreduce.Frame) bool {
 	return f.Kind == allreduce.Header || len(f.Payload) <= most
 }
 
+// limitUnsent keeps the frames that an express frame should overtake in the queue, and out of the socket's buffer. The
+// group's lock is held.
+func (l *link) limitUnsent() {
+	if !l.isUnsentLimited && l.socket != nil {
+		l.isUnsentLimited = true
+		socket.LimitUnsent(l.socket, unsentLimit)
+	}
+}
+
+// list returns the messages of a lane.
+func (q *sendQueue) list(isExpress bool) *[]outgoing {
+	if isExpress {
+		return &q.express
+	}
+	return &q.messages
+}
+
+func (q *sendQueue) isEmpty() bool { return len(q.messages)+len(q.express) == 0 }
+
+// fits reports whether a message is a small one with room for a frame.
+func (c *outgoing) fits(f allreduce.Frame) bool {
+	return c.small != nil && len(*c.small)+8+allreduce.FrameOverhead+len(f.Payload) <= smallMessage
+}
+
 // addSmall copies a small frame into the last message, or into a new one.
 func (q *sendQueue) addSmall(f allreduce.Frame) {
 	q.mu.Lock()
@@ -87,12 +118,11 @@ func (q *sendQueue) addSmall(f allreduce.Frame) {
 	if q.closed {
 		return
 	}
-	n := len(q.messages)
-	if n == 0 || q.messages[n-1].small == nil || len(*q.messages[n-1].small)+8+allreduce.FrameOverhead+len(f.Payload) > smallMessage {
-		q.messages = append(q.messages, outgoing{small: newSmallMessage(len(f.Payload))})
-		n++
+	list := q.list(f.Express)
+	if n := len(*list); n == 0 || !(*list)[n-1].fits(f) {
+		*list = append(*list, outgoing{small: newSmallMessage(len(f.Payload))})
 	}
-	p := &q.messages[n-1]
+	p := &(*list)[len(*list)-1]
 	b := append(*p.small, make([]byte, (messagePad-len(*p.small))&7)...)
 	*p.small = f.Append(b)
 	if f.Kind < allreduce.Probe {
@@ -116,7 +146,8 @@ func (q *sendQueue) add(c outgoing) {
 	if c.large.Kind < allreduce.Probe {
 		c.frames = 1
 	}
-	q.messages = append(q.messages, c)
+	list := q.list(c.large.Express)
+	*list = append(*list, c)
 }
 
 // start is called when the link is up.
@@ -129,17 +160,18 @@ func (q *sendQueue) start(s stream) {
 // flush sends a small message at once, or wakes the link's goroutine for all other cases.
 func (q *sendQueue) flush(l *link) {
 	q.mu.Lock()
-	if len(q.messages) == 0 || q.stream == nil || q.sending || q.closed {
+	if q.isEmpty() || q.stream == nil || q.sending || q.closed {
 		q.mu.Unlock()
 		return
 	}
-	if len(q.messages) > 1 || q.messages[0].small == nil || q.inUse.Load()+int64(messagePrefix+len(*q.messages[0].small)) > directLimit {
+	list := q.list(len(q.express) > 0)
+	one := (*list)[0]
+	if len(*list) > 1 || one.small == nil || q.inUse.Load()+int64(messagePrefix+len(*one.small)) > directLimit {
 		q.mu.Unlock()
 		q.wakeup.Send()
 		return
 	}
-	one := q.messages[0]
-	q.messages = q.messages[:0]
+	*list = (*list)[:0]
 	q.sending = true
 	q.mu.Unlock()
 	one.send(l, q.stream)
@@ -154,14 +186,14 @@ func (q *sendQueue) done() bool {
 	defer q.mu.Unlock()
 	q.sending = false
 	q.idle.Broadcast()
-	return len(q.messages) > 0
+	return !q.isEmpty()
 }
 
 // sendAll sends all messages. It ignores errors, since the reader notices a broken stream.
 func (q *sendQueue) sendAll(l *link) {
 	for {
 		q.mu.Lock()
-		if q.sending || q.closed || len(q.messages) == 0 {
+		if q.sending || q.closed || q.isEmpty() {
 			q.mu.Unlock()
 			return
 		}
@@ -169,15 +201,33 @@ func (q *sendQueue) sendAll(l *link) {
 		q.messages, q.spare = q.spare[:0], some
 		q.sending = true
 		q.mu.Unlock()
+		q.sendExpress(l)
 		for i := range some {
-			if notify.Closed(l.g.ending) {
-				some[i].drop()
-			} else {
-				some[i].send(l, q.stream)
-			}
+			q.sendUnlessEnded(l, &some[i])
+			q.sendExpress(l)
 		}
 		clear(some)
 		q.done()
+	}
+}
+
+// sendExpress sends the express messages that are waiting. Only the goroutine that has set sending calls it.
+func (q *sendQueue) sendExpress(l *link) {
+	q.mu.Lock()
+	some := q.express
+	q.express, q.spareExpress = q.spareExpress[:0], some
+	q.mu.Unlock()
+	for i := range some {
+		q.sendUnlessEnded(l, &some[i])
+	}
+	clear(some)
+}
+
+func (q *sendQueue) sendUnlessEnded(l *link, c *outgoing) {
+	if notify.Closed(l.g.ending) {
+		c.drop()
+	} else {
+		c.send(l, q.stream)
 	}
 }
 
@@ -195,10 +245,10 @@ func (q *sendQueue) drop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	for i := range q.messages {
-		q.messages[i].drop()
+	for _, c := range slices.Concat(q.messages, q.express) {
+		c.drop()
 	}
-	q.messages = nil
+	q.messages, q.express = nil, nil
 }
 
 func (c *outgoing) drop() {

@@ -186,7 +186,7 @@ func (e *Engine) Abandon() {
 	if e.paused == nil {
 		return
 	}
-	e.paused = nil
+	e.paused, e.ready = nil, nil // the attempt's all-reduce has ended
 	cancelled, cancel := context.WithCancel(context.Background())
 	cancel()
 	var unlocked sync.WaitGroup // the caller may be locked to its thread

@@ -11,10 +11,11 @@ import (
 // In an attempt with exchanges, a computation ends at each of them. The ranks then send each other their parts, as the
 // headers of an all-reduce, and the next computation continues with the sum:
 //
-//	Compute ─► Reduce ─► Compute ─► Reduce ─► ... ─► Compute ─► Reduce of the gradient
+//	Reduce of the gradient ──────────────────────────────────► Head
+//	  Compute ─► Reduce ─► Compute ─► Reduce ─► ... ─► Compute ─┘
 //
-// So a failure within an exchange is a failure within an all-reduce, and is detected and handled in the same way. The
-// group has one all-reduce at a time, so that of the gradient cannot begin before the last computation has ended.
+// So a failure within an exchange is a failure within an all-reduce, and is detected and handled in the same way. An
+// exchange is an express op, which runs beside the open all-reduce of the gradient, and overtakes its frames.
 
 // exchanging is the progress of the running attempt through its exchanges.
 type exchanging struct {
@@ -29,10 +30,15 @@ func (e exchanging) isRunning() bool { return !e.waitingSince.IsZero() }
 func (n *Node) startExchange(now time.Time, message []byte) {
 	g := n.gen
 	g.exchanging.waitingSince = now
-	g.seq++
-	op := allreduce.Op{Seq: g.seq, Header: message, Each: n.parallel}
+	g.exchangeSeq++
+	op := allreduce.Op{Seq: g.exchangeSeq, Express: true, Header: message, Each: n.parallel}
 	step.PrepareExchange(&op, g.attempt)
 	n.emit(Reduce{View: g.name, Op: op})
+}
+
+// awaitsExchange reports whether an all-reduce is the running exchange of this generation, which may be nil.
+func (g *generation) awaitsExchange(v view.Name, seq uint64) bool {
+	return g != nil && g.name == v && g.exchanging.isRunning() && g.exchangeSeq == seq && !g.closing
 }
 
 // exchanged receives the parts of all ranks, and continues the computation.
@@ -45,7 +51,7 @@ func (n *Node) exchanged(now time.Time, messages [][]byte) {
 	before := g.exchanging
 	g.exchanging = exchanging{done: before.done + 1, waited: before.waited + max(now.Sub(before.waitingSince), 0)}
 	g.computing = true
-	n.emit(Compute{View: g.name, Attempt: g.attempt, Range: g.ranges[g.rank], Params: n.state.Params()})
+	n.emit(Compute{g.name, g.attempt, g.ranges[g.rank], n.state.Params(), g.reducing})
 }
 
 // computeTime returns how long this rank has computed its share of the running attempt, which is complete.

@@ -34,20 +34,21 @@ type generation struct {
 	meter    meter     // how long updates take
 
 	// The running attempt.
-	attempt    *step.Attempt // nil while the node still copies the state
-	ranges     []shard.Range // shares by rank; nil if the attempt has nothing to compute
-	seq        uint64        // number of its all-reduce
-	reducing   bool          // its all-reduce has started and waits for sums and header
-	started    time.Time
-	updated    time.Time  // when the previous update was applied, and computing started
-	computed   time.Time  // when this rank's share was complete
-	input      step.Input // of this rank's share
-	digests    []uint64   // of its spot checks
-	dataWait   dataWait   // of this rank
-	exchanging exchanging
-	paused     *pausedCommit // set while it waits for a checkpoint
-	offer      *epochOffer   // set while it waits for the reader of an epoch's state
-	unfed      *batchWait    // set while it waits for its batch of the feed
+	attempt     *step.Attempt // nil while the node still copies the state
+	ranges      []shard.Range // shares by rank; nil if the attempt has nothing to compute
+	seq         uint64        // number of its all-reduce
+	exchangeSeq uint64        // number of the last exchange, which is an express op
+	reducing    bool          // its all-reduce has started and waits for sums and header
+	started     time.Time
+	updated     time.Time  // when the previous update was applied, and computing started
+	computed    time.Time  // when this rank's share was complete
+	input       step.Input // of this rank's share
+	digests     []uint64   // of its spot checks
+	dataWait    dataWait   // of this rank
+	exchanging  exchanging
+	paused      *pausedCommit // set while it waits for a checkpoint
+	offer       *epochOffer   // set while it waits for the reader of an epoch's state
+	unfed       *batchWait    // set while it waits for its batch of the feed
 
 	// The generation has ended when neither is set.
 	open      bool // the group
@@ -170,8 +171,7 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	if micro > 0 && !(a.Base && n.base == BaseKnown) {
 		r = g.ranges[g.rank]
 	}
-	mayOverlap := a.Kind == step.Update && !step.HasExchanges(n.task, a)
-	if mayOverlap && n.sums.Grad != nil && g.view.World() > 1 && r.Len() > 0 {
+	if a.Kind == step.Update && n.sums.Grad != nil && g.view.World() > 1 && r.Len() > 0 {
 		n.startReduce(nil, n.sums)
 	}
 	g.computing = true
@@ -296,12 +296,12 @@ func (g *generation) awaitsOp(v view.Name, seq uint64) bool {
 // given. All ranks judge the same headers, so all reach the same decision.
 func (n *Node) Reduced(now time.Time, v view.Name, seq uint64, headers [][]byte, total uint64) {
 	g := n.gen
-	if !g.awaitsOp(v, seq) || n.over {
-		return
-	}
-	if g.exchanging.isRunning() {
+	if g.awaitsExchange(v, seq) && !n.over {
 		n.exchanged(now, headers)
 		n.drain(now)
+		return
+	}
+	if !g.awaitsOp(v, seq) || n.over {
 		return
 	}
 	reduced := step.CompleteReduce(n.task, g.attempt, n.share, headers, total, n.parallel)

@@ -31,6 +31,16 @@ func DeliveryRate(c net.Conn) (rate float64) {
 	return rate
 }
 
+// LimitUnsent makes writes to a TCP connection wait while it has more than some bytes that it has not sent yet
+// (TCP_NOTSENT_LOWAT). Errors are ignored: without the option, an urgent message only waits longer.
+func LimitUnsent(c net.Conn, bytes int) {
+	if t, ok := c.(*net.TCPConn); ok {
+		control(t, func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
+		})
+	}
+}
+
 // control calls f with the socket's file descriptor, unless the socket is closed.
 func control(s syscall.Conn, f func(fd uintptr)) {
 	if raw, err := s.SyscallConn(); err == nil {

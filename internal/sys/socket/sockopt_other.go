@@ -12,3 +12,6 @@ func DeferAccept(net.Listener, time.Duration) {}
 
 // DeliveryRate returns 0: the rate is unknown on this system.
 func DeliveryRate(net.Conn) float64 { return 0 }
+
+// LimitUnsent does nothing on this system.
+func LimitUnsent(net.Conn, int) {}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
@@ -60,6 +61,23 @@ func TestExchangesGiveTheSameBitsOnOneToNineNodes(t *testing.T) {
 	for _, nodes := range longtest.Or([]int{2, 7}, []int{1, 2, 3, 4, 5, 6, 7, 8, 9}) {
 		mustRun(t, quietOptions(uint64(nodes), w, nodes), (*Cluster).startNodes)
 	}
+}
+
+func TestTheGradientIsSentBetweenTheExchanges(t *testing.T) {
+	t.Parallel()
+	w := exchangeWorkload(t)
+	o := quietOptions(1, w, 3)
+	o.SegmentBytes = 64
+	mustRun(t, o, func(c *Cluster) {
+		c.begin(1)
+		p, isEarly := c.running()[0], false
+		c.observe(func(q *process, e any) {
+			if f, ok := e.(allreduce.Frame); ok && q == p && !f.Express && f.Kind != allreduce.Header {
+				isEarly = isEarly || p.paused != nil
+			}
+		})
+		c.await(time.Minute, "a frame of the gradient while the passes are paused", func() bool { return isEarly })
+	})
 }
 
 // atExchange calls do once, when a process is about to send its parts of an exchange, counted from now on.

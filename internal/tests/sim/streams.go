@@ -26,7 +26,7 @@ type group struct {
 	started time.Duration // start of the current op; 0 for none
 	addrs   []string      // by rank
 	seq     uint64        // of the last op
-	vec     []float64     // this node's input to the last op
+	vec     []float64     // this node's input to the last op that was not express
 	out     []float32     // its result; before that, the node's input if short returns true
 	short   func() bool
 }
@@ -129,7 +129,9 @@ func (g *group) Start(op allreduce.Op) {
 	if g.orphaned || !g.p.emit(op) {
 		return
 	}
-	g.seq, g.vec, g.out, g.short = op.Seq, op.Vec, op.Out, op.Short
+	if g.seq = op.Seq; !op.Express {
+		g.vec, g.out, g.short = op.Vec, op.Out, op.Short
+	}
 	if op.Short != nil {
 		op.Short = func() bool { return g.short() }
 	}
@@ -142,7 +144,7 @@ func (g *group) Start(op allreduce.Op) {
 	if !g.emitSums(op.Vec) {
 		return
 	}
-	if g.p.c.chance(0.3) {
+	if !op.Express && g.p.c.chance(0.3) {
 		g.startOpen(op)
 		return
 	}
@@ -258,7 +260,7 @@ func (g *group) Send(to []int, f allreduce.Frame) {
 		out := g.pipes[rank]
 		out.framesOut++
 		out.bytesOut += uint64(len(f.Payload))
-		out.push(packet{raw: raw, fence: f.Fence})
+		out.push(packet{raw: raw, fence: f.Fence, isExpress: f.Express})
 	}
 }
 
@@ -326,8 +328,9 @@ func (g *group) processEnds(hard bool) {
 
 // packet is a frame in flight.
 type packet struct {
-	raw   []byte
-	fence allreduce.Fence // of the sending group, for the fence check
+	raw       []byte
+	fence     allreduce.Fence // of the sending group, for the fence check
+	isExpress bool
 }
 
 // stream is a connection between two groups. It breaks as a whole.
@@ -444,9 +447,18 @@ func (out *pipe) push(pkt packet) {
 		return
 	}
 	out.from.p.c.keepFrame(pkt)
-	out.queue = append(out.queue, pkt)
+	out.queue = slices.Insert(out.queue, out.placeOf(pkt), pkt)
 	out.blockedSince = 0
 	out.pump()
+}
+
+// placeOf returns where a new packet enters the queue. An express one overtakes any number of the others.
+func (out *pipe) placeOf(pkt packet) int {
+	at := len(out.queue)
+	for pkt.isExpress && at > 1 && !out.queue[at-1].isExpress && out.from.p.c.chance(0.9) {
+		at--
+	}
+	return at
 }
 
 // truncate drops a random suffix of the queued packets.
