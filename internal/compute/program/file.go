@@ -46,8 +46,11 @@ type Step struct {
 	BatchSize int      `json:"batch_size"`
 	Logs      []string `json:"logs"` // the unique names of the outputs that follow the state
 	// Assertions has a message for each output after the logs, a float32 scalar. The step fails unless all are 0.
-	Assertions []string  `json:"assertions,omitempty"`
-	Function   *Function `json:"function"`
+	Assertions []string `json:"assertions,omitempty"`
+	// Pooled lists the gradients, which are float32 results of operations. In a job that pools several batches, each
+	// of their users gets the sum over all batches. Other jobs ignore the list.
+	Pooled   []Value   `json:"pooled,omitempty"`
+	Function *Function `json:"function"`
 }
 
 // A Kind says when a step runs.
@@ -171,11 +174,28 @@ func (s *Step) check(c *checker, state []Shape) error {
 			return fmt.Errorf("the output of assertion %d is %v, want a float32 scalar", i, violations)
 		}
 	}
+	if err := s.checkPooled(); err != nil {
+		return err
+	}
 	hasSamples := func(batch Shape) bool { return batch.Rank() > 0 && batch.Dims[0] == s.BatchSize }
 	if !slices.ContainsFunc(inputs[n:], hasSamples) {
 		return fmt.Errorf("input %d is %v, want %d samples on axis 0 of some batch tensor", n, inputs[n], s.BatchSize)
 	}
 	return cmp.Or(sameShapes("input", inputs[:n], state), sameShapes("output", outputs[:n], state))
+}
+
+// checkPooled checks the list of gradients, given a valid function.
+func (s *Step) checkPooled() error {
+	if len(s.Pooled) == 0 {
+		return nil
+	}
+	shapes := s.Function.Shapes()
+	for _, v := range s.Pooled {
+		if int(v) < len(s.Function.Inputs) || int(v) >= len(shapes) || shapes[v].Type != Float32 {
+			return fmt.Errorf("the pooled value %d is no float32 result of an operation", v)
+		}
+	}
+	return nil
 }
 
 // Violation returns the message of the first assertion that has failed as an error, given outputs that end with the

@@ -142,6 +142,7 @@ func (a *assembler) addTransfer(i int, e *Exchange) {
 	}
 	a.read(&a.compute[stage], stage, op.Args)
 	t := Transfer{Part: a.export(&a.compute[stage], op.Args[0], a.stages[i]).Index, Whole: a.addSlot(g.firsts[i]).Index}
+	t.Name = op.Origin
 	if op.Code == sumCode {
 		e.Sums = append(e.Sums, t)
 	} else {

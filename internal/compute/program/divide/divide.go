@@ -31,7 +31,7 @@
 //	schedule.go   gives each operation its stage, and merges independent exchanges into rounds
 //	assemble.go   cuts the graph into functions
 //
-// Each pass takes linear time.
+// Each pass takes linear time. pool.go lowers a step in another way, which gives each microbatch a whole batch.
 //
 // # Versions
 //

@@ -101,21 +101,24 @@ func (l *lowering) lowerBody(a *assignment, outputs []placement, returnsOffset b
 }
 
 // emit appends an operation and returns its first result.
-func (l *lowering) emit(where site, op program.Op) value {
-	round := l.roundOf(op.Args)
+func (l *lowering) emit(where site, op program.Op) value { return l.to.emitAt(where, op) }
+
+// emitAt is graph.emit for an operation at some site.
+func (g *lowered) emitAt(where site, op program.Op) value {
+	round := g.roundOf(op.Args)
 	if where == exchanged {
 		round++
 	}
 	for range op.Results {
-		l.to.sites, l.to.rounds = append(l.to.sites, where), append(l.to.rounds, round)
+		g.sites, g.rounds = append(g.sites, where), append(g.rounds, round)
 	}
-	return l.to.emit(op)
+	return g.emit(op)
 }
 
-// roundOf returns after how many rounds all of some lowered values are available.
-func (l *lowering) roundOf(values []value) (round int) {
+// roundOf returns after how many rounds all of some values are available.
+func (g *lowered) roundOf(values []value) (round int) {
 	for _, v := range values {
-		round = max(round, l.to.rounds[v])
+		round = max(round, g.rounds[v])
 	}
 	return round
 }

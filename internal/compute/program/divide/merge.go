@@ -44,7 +44,7 @@ func (m *sumMerger) visit(i int) {
 	if s == nil {
 		return
 	}
-	if args := m.getAll(op.Args, s.operands); m.roundOf(args) > m.roundOf(pick(args, indicesOf(isSum))) {
+	if args := m.getAll(op.Args, s.operands); m.to.roundOf(args) > m.to.roundOf(pick(args, indicesOf(isSum))) {
 		return // the terms would wait for another operand, which could add a round
 	}
 	m.lowerSplit(i, s)

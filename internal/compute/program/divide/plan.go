@@ -16,6 +16,9 @@ type Plan struct {
 	Microbatches         []Microbatch
 	Numerics             int // the version that has made the plan
 
+	// IsPooled says that each microbatch has a whole batch of its own: see [NewPooled]. Its Offset is then its index.
+	IsPooled bool
+
 	Shared []program.Shape   // the shape of each shared slot
 	Local  [][]program.Shape // the shape of each local slot, by Microbatch.Variant
 
@@ -74,6 +77,9 @@ type Exchange struct {
 type Transfer struct {
 	Part  int // the index of the local slot
 	Whole int // the index of the shared slot
+
+	// Name is the origin of the value. In a pooled plan, it is GradientName, or names a variable or a log.
+	Name string
 }
 
 // check returns an error if one of the functions is invalid, as it may be if it exceeds a limit.

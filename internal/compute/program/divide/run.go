@@ -9,7 +9,7 @@ import (
 
 // Run executes the plan in one thread with package plain. It takes the inputs of the undivided function, and returns
 // its outputs. It is the reference for an engine, which may distribute the microbatches in any way, and may add the
-// sums in any manner that does not depend on their distribution. stop is as in plain.Run.
+// sums in any manner that does not depend on their distribution. stop is as in plain.Run. The plan must not be pooled.
 func (p *Plan) Run(state, batch []program.Tensor, stop func() bool) ([]program.Tensor, error) {
 	r := &runner{plan: p, stop: stop}
 	if err := r.load(state, batch); err != nil {

@@ -1,0 +1,185 @@
+package divide
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/program"
+)
+
+// Each batch of a pooled step computes its own next state. The first of these rules that applies combines them:
+//
+//	the variable                               its next value
+//	is a seed                                  that of the first batch
+//	is a metric or a weight that is a sum      the old value, and what each batch adds to it
+//	is equal for all batches                   that value, as for an optimizer's variables
+//	is a float that a formula computes         the mean, as for the moving statistics of a normalization
+//
+// Any other variable is an error. It may be a queue of samples, the state of a recurrent layer, or a metric that is no
+// sum, and a mean of those would be wrong without a sign.
+
+// nextState returns the shared next value of each variable.
+func (p *pooler) nextState() ([]value, error) {
+	sums, readsMetric := p.findSums(), p.dependents(func(i int) bool { return p.State[i].Role == program.Metric })
+	next := make([]value, len(p.State))
+	for i, v := range p.State {
+		old, output := value(i), p.from.Outputs[i]
+		own := p.own[output]
+		switch terms, isSum := sums[i]; {
+		case output == old || v.Shape.Len() == 0:
+			next[i] = old
+		case v.Role == program.Seed:
+			next[i] = p.first(own, v.Name)
+		case isSum:
+			next[i] = p.accumulated(old, terms, v.Name)
+		case v.Role == program.Metric && readsMetric[output]:
+			return nil, p.noRule(i, "it is a metric, but not a sum over the batches")
+		case !p.isLocal(own):
+			next[i] = own
+		case !v.Shape.Type.IsFloat() || !p.isFormula(output):
+			return nil, p.noRule(i, "it keeps values of the batch, and these have no mean")
+		default: // the mean of the changes keeps more digits than that of the values
+			change := p.mean(p.emit(p.to.apply(program.Subtract, own, old)), v.Name)
+			next[i] = p.emit(p.to.apply(program.Add, old, change))
+		}
+	}
+	return next, nil
+}
+
+func (p *pooler) noRule(variable int, reason string) error {
+	return fmt.Errorf("the variable %s cannot be pooled, because %s", p.State[variable].Name, reason)
+}
+
+// isFormula reports whether a value is the result of arithmetic, and not of moving elements.
+func (p *pooler) isFormula(v value) bool {
+	if reshape := p.from.producer(v, program.Reshape); reshape != nil {
+		v = reshape.Args[0]
+	}
+	if p.from.producers[v] < 0 {
+		return false
+	}
+	switch op := &p.from.Ops[p.from.producers[v]]; op.Code {
+	case program.Reduce, program.Dot, program.Broadcast, program.Conditional:
+		return true
+	case program.Scatter:
+		return op.Combiner == program.Add
+	default:
+		return op.Code.IsElementwise()
+	}
+}
+
+// mostTerms bounds the additions to one variable that are followed, so that the time stays linear.
+const mostTerms = 64
+
+// A term is added to a variable, or subtracted from it.
+type term struct {
+	code program.Code
+	value
+}
+
+// findSums returns the terms that the step adds to each metric and weight that it changes in no other way. The terms
+// read no such variable of the same role, so their order does not matter.
+func (p *pooler) findSums() map[int][]term {
+	sums := map[int][]term{}
+	for _, role := range []program.Role{program.Metric, program.Weight} {
+		candidates := map[int][]term{}
+		reads := p.dependents(func(i int) bool { return p.State[i].Role == role })
+		for i, v := range p.State {
+			if terms := p.termsOf(i, reads); v.Role == role && terms != nil {
+				candidates[i] = terms
+			}
+		}
+		reads = p.dependents(func(i int) bool { return candidates[i] != nil })
+		for i, terms := range candidates {
+			if !slices.ContainsFunc(terms, func(t term) bool { return reads[t.value] }) {
+				sums[i] = terms
+			}
+		}
+	}
+	return sums
+}
+
+// termsOf returns a, b, ... if the next value of a variable is old ± a ± b ..., and otherwise nil. reads marks the
+// values through which that chain may lead.
+func (p *pooler) termsOf(variable int, reads []bool) (terms []term) {
+	for v := p.from.Outputs[variable]; v != value(variable); {
+		op := cmp.Or(p.from.producer(v, program.Add), p.from.producer(v, program.Subtract))
+		if op == nil || len(terms) == mostTerms {
+			return nil
+		}
+		rest := 0
+		if op.Code == program.Add && (op.Args[1] == value(variable) || !reads[op.Args[0]]) {
+			rest = 1
+		}
+		v, terms = op.Args[rest], append(terms, term{op.Code, op.Args[1-rest]})
+	}
+	return terms
+}
+
+// dependents marks the values that depend on the variables that a function selects.
+func (p *pooler) dependents(isSelected func(variable int) bool) []bool {
+	marks := make([]bool, len(p.from.shapes))
+	for i := range p.State {
+		marks[i] = isSelected(i)
+	}
+	for i, op := range p.from.Ops {
+		isMarked := slices.ContainsFunc(op.Args, func(v value) bool { return marks[v] })
+		for _, v := range p.from.results(i) {
+			marks[v] = isMarked
+		}
+	}
+	return marks
+}
+
+// accumulated adds the terms of all batches to a variable. A term that follows from the pooled gradient alone is equal
+// for all, and summing it would take another round.
+func (p *pooler) accumulated(old value, terms []term, name string) value {
+	for _, t := range terms {
+		total := p.own[t.value]
+		if p.isLocal(total) || p.to.rounds[total] == 0 {
+			total = p.sum(total, name)
+		} else {
+			total = p.emit(p.to.apply(program.Multiply, total, p.filled(p.to.shapes[total], p.count)))
+		}
+		old = p.emit(p.to.apply(t.code, old, total))
+	}
+	return old
+}
+
+// logs returns the outputs that follow the state. One that a batch computes from its next state, as the result of a
+// metric, is computed from the pooled state. Any other is the mean over the batches.
+func (p *pooler) logs(next []value) []value {
+	pooled := slices.Clone(p.own) // by value of the function
+	isVariable := make([]bool, len(pooled))
+	for i, v := range next {
+		if output := p.from.Outputs[i]; output != value(i) {
+			pooled[output], isVariable[output] = v, true
+		}
+	}
+	for i, op := range p.from.Ops {
+		args := pick(pooled, op.Args)
+		if op.Code == sumCode || slices.Equal(args, pick(p.own, op.Args)) || slices.ContainsFunc(args, p.isLocal) {
+			continue
+		}
+		op.Args = args
+		first := p.emit(op)
+		for k, v := range p.from.results(i) {
+			if !isVariable[v] {
+				pooled[v] = first + value(k)
+			}
+		}
+	}
+
+	logs := pick(pooled, p.from.Outputs[len(next):])
+	for i, log := range logs {
+		switch name := fmt.Sprint("log ", i); {
+		case !p.isLocal(log):
+		case p.to.shapes[log].Type.IsFloat():
+			logs[i] = p.mean(log, name)
+		default:
+			logs[i] = p.first(log, name)
+		}
+	}
+	return logs
+}
