@@ -124,11 +124,13 @@ func (r Registry) read(file string, root *yaml.Node, version int, exempt func(fi
 
 // deriveSizes sets the microbatch size and the number of virtual workers, unless the job has them.
 func (m *Maths) deriveSizes(hasMicrobatch, hasWorkers bool) {
-	if !hasMicrobatch && m.Batch.Global > 0 {
+	if !hasMicrobatch && m.Batch.Pooled > 0 {
+		m.Batch.Microbatch = m.Batch.Global
+	} else if !hasMicrobatch && m.Batch.Global > 0 {
 		m.Batch.Microbatch = m.Sync.microbatch(m.Batch.Global, min(defaultMicrobatch, m.Batch.Global))
 	}
 	if !hasWorkers && m.Sync != nil && m.Sync.LocalSteps == 1 && m.Batch.Microbatch > 0 {
-		m.Sync.VirtualWorkers = m.Batch.Microbatches()
+		m.Sync.VirtualWorkers = max(m.Batch.Microbatches(), m.Batch.Pooled)
 	}
 }
 

@@ -59,8 +59,8 @@ func (c *checker) program(j *Job) {
 	}
 	const wantShuffle = "global or none, since the job has a program"
 	c.check("", field.Check(j.Shuffle != ShuffleShards, "shuffle", j.Shuffle, wantShuffle))
-	if j.Sync != nil {
-		const text = "virtual workers cannot compute a traced step, which includes its optimizer (remove sync)"
+	if j.Sync != nil && (j.Batch.Pooled == 0 || j.Sync.LocalSteps > 1) {
+		const text = "virtual workers compute a traced step only with batch.pooled and one local step (or remove sync)"
 		c.add("sync", text, nil)
 	}
 	for _, other := range []struct {

@@ -23,13 +23,16 @@ const maxLocalSteps = 1000
 
 func (s *Sync) setDefaults() { s.LocalSteps = 1 }
 
+// HasVirtualWorkers reports whether the units of an update are virtual workers: those of Sync, or the pooled steps.
+func (m *Maths) HasVirtualWorkers() bool { return m.Sync != nil || m.Batch.Pooled > 0 }
+
 // Units returns the number of work units in a full step, which is the maximum number of nodes that can have work: the
-// virtual workers if Sync is set, otherwise the microbatches.
+// virtual workers if Sync is set, otherwise the microbatches or the pooled steps.
 func (m *Maths) Units() int {
 	if m.Sync != nil {
 		return m.Sync.VirtualWorkers
 	}
-	return m.Batch.Microbatches()
+	return max(m.Batch.Microbatches(), m.Batch.Pooled)
 }
 
 // microbatch returns the default microbatch size: the largest divisor of a virtual worker's share of the global batch that
@@ -60,6 +63,10 @@ func (c *checker) sync(j *Job) {
 		c.check("sync", field.Missing("virtual_workers", "at least 1, usually the number of machines, as in sync: {virtual_workers: 8}"))
 	case s.VirtualWorkers < 0:
 		c.check("sync", field.AtLeast("virtual_workers", s.VirtualWorkers, 1))
+	case b.Pooled > 0:
+		c.check("sync",
+			field.Check(s.VirtualWorkers == b.Pooled, "virtual_workers", s.VirtualWorkers, "batch.pooled = %d", b.Pooled),
+			field.Check(s.LocalSteps <= 1, "local_steps", s.LocalSteps, "1, since the job pools its steps"))
 	case b.Microbatch >= 1 && b.Microbatch <= b.Global && !c.skip("batch"):
 		near := s.batchNear(b)
 		c.check("sync", field.Check(b.Microbatches()%s.VirtualWorkers == 0, "virtual_workers", s.VirtualWorkers,

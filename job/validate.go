@@ -107,6 +107,7 @@ func (c *checker) job(j *Job) {
 		c.check("", field.Check(j.FollowsKeras(), "keras_backend", j.KerasBackend, want))
 	}
 	c.batch(j.Batch)
+	c.pooled(j)
 	c.shuffle(j)
 	c.sync(j)
 	c.feed(j)

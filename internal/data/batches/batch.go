@@ -64,6 +64,30 @@ type Label struct {
 
 	// Program has the step for a batch whose shapes the job's program has none for. It is usually empty.
 	Program string `json:",omitempty"`
+
+	// Pooled has the labels of the batches that [Pool] has joined. It is nil for one batch.
+	Pooled []Label `json:",omitempty"`
+}
+
+// Pool returns the label of some consecutive batches that one state change consumes. It has the samples and the flags
+// of all, and the hash of the last.
+func Pool(all []Label) *Label {
+	if len(all) == 1 {
+		return &all[0]
+	}
+	pooled := &Label{Pooled: all}
+	for _, l := range all {
+		pooled.Flags, pooled.Samples, pooled.Hash = pooled.Flags|l.Flags, pooled.Samples+l.Samples, l.Hash
+	}
+	return pooled
+}
+
+// Each reverses [Pool].
+func (l *Label) Each() []Label {
+	if len(l.Pooled) == 0 {
+		return []Label{*l}
+	}
+	return l.Pooled
 }
 
 // Has reports whether a flag is set.

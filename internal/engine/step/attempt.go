@@ -24,7 +24,7 @@ type Attempt struct {
 
 	ScoresPeriod bool `json:",omitempty"` // it is the evaluation with which a period begins
 
-	Fed *batches.Label `json:",omitempty"` // of the batch of the feed that it consumes, if any: see SetBatch
+	Fed *batches.Label `json:",omitempty"` // of the batches of the feed that it consumes, if any: see SetBatch
 
 	Overflow   *Overflow `json:"Raised,omitempty"`  // set if the exponents of the first attempt did not fit
 	Dispute    *Dispute  `json:"Dispute,omitempty"` // set if all ranks recompute a microbatch of the previous attempt
@@ -36,7 +36,7 @@ type Attempt struct {
 
 	Shards shard.Range `json:"-"` // that this rank owns; it borrows the microbatches of all others: see loans.go
 
-	fed       *fedBatch       // the samples of Fed; nil in a log entry
+	fed       []*fedBatch     // the samples of Fed, as far as they have arrived; nil in a log entry
 	exchanged *exchangeRecord // nil without exchanges; the engine starts it
 	isReplay  bool            // exchanged is complete, from an earlier computation
 
@@ -183,7 +183,7 @@ func (a *Attempt) retryLarger(vd *Verdict) *Attempt {
 func Microbatches(t *Task, a *Attempt) int {
 	switch {
 	case a.Fed != nil:
-		return t.planOf(a.Fed).Microbatches()
+		return len(FedMicrobatches(t, a))
 	case a.Kind == Update:
 		return UpdateUnits(t, a.Step)
 	case a.Kind == Evaluate && t.HasPeriods():
@@ -197,7 +197,7 @@ func Microbatches(t *Task, a *Attempt) int {
 
 // microbatch returns one of the microbatches of an attempt whose units are microbatches.
 func (a *Attempt) microbatch(index int) microbatch {
-	return microbatch{kind: a.Kind, step: a.Step, index: index, fed: a.fed, batch: a.validationBatch}
+	return microbatch{kind: a.Kind, step: a.Step, index: index, fed: a.fedBatchOf(index), batch: a.validationBatch}
 }
 
 // EndsEpoch reports whether an attempt is the last update of an epoch.
@@ -205,7 +205,7 @@ func EndsEpoch(t *Task, a *Attempt) bool {
 	if a.Fed != nil {
 		return a.Kind == Update && a.Fed.Has(batches.IsLast)
 	}
-	return a.Kind == Update && t.EndsEpoch(a.Step+UpdateSteps(t, a.Step))
+	return a.Kind == Update && t.EndsEpoch(a.Step+Steps(t, a))
 }
 
 // Unit returns the unit of work at a position in Order. The share of a rank is a range of such positions.

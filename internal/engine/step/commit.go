@@ -43,7 +43,7 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel 
 }
 
 func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
-	steps := UpdateSteps(t, s.Step)
+	steps := Steps(t, a)
 	if vd.Skip {
 		s.Skipped += steps
 	} else {

@@ -2,10 +2,12 @@ package step
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"math"
+	"slices"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/batches"
@@ -18,15 +20,15 @@ import (
 //
 //	S(t+1) = Step(S(t), job, batch)
 //
-// Each update or evaluation consumes one batch, so a validation takes as many state changes as it has batches. The
-// state has the hash of all batches so far, and accepts only a batch that continues that hash.
+// Each update or evaluation consumes one batch, or several if the job pools them. So a validation may take many state
+// changes. The state has the hash of all batches so far, and accepts only a batch that continues that hash.
 
 // FeedPosition is the part of a state that depends on where it is in its feed.
 type FeedPosition struct {
 	Batches uint64       `json:"batches"`        // consumed so far, which is the number of the next one
 	Samples uint64       `json:"samples"`        // in those, which is the ID of the next sample
 	Hash    batches.Hash `json:"hash"`           // of those
-	Rate    *float64     `json:"rate,omitempty"` // of the last training batch, if it had one; never modified
+	Rate    *float64     `json:"rate,omitempty"` // of the last update, if its batch had one; never modified
 
 	// Pauses says that the next state change is a Pause. Replicas compare a state in the attempt that follows it, and
 	// only then may they save it or hand it to a reader. A Pause is such an attempt without a batch. One follows each
@@ -37,15 +39,16 @@ type FeedPosition struct {
 	RunningValidation // also that of stored samples, which checkpoints have always had in this place
 }
 
-// consume advances the position past a batch.
+// consume advances the position past the batches of a state change. The first one gives the rate.
 func (p *FeedPosition) consume(l *batches.Label) {
-	p.Batches++
+	each := l.Each()
+	p.Batches += uint64(len(each))
 	p.Samples += uint64(l.Samples)
 	p.Hash, p.Saves = l.Hash, l.Has(batches.Saves)
-	switch {
-	case l.Has(batches.Validates):
-	case l.Has(batches.HasRate):
-		p.Rate = new(l.Rate)
+	switch first := each[0]; {
+	case first.Has(batches.Validates):
+	case first.Has(batches.HasRate):
+		p.Rate = new(first.Rate)
 	default:
 		p.Rate = nil
 	}
@@ -79,22 +82,44 @@ func (t *Task) consumesBatch(k Kind) bool {
 // NeedsBatch reports whether an attempt cannot begin before [SetBatch].
 func NeedsBatch(t *Task, a *Attempt) bool { return a.Fed == nil && t.consumesBatch(a.Kind) }
 
-// SetBatch gives the first attempt at a change of s its batch, whose number is s.Feed.Batches. The error wraps
-// [ErrDataChanged] if s has consumed other batches than those that precede this one.
+// NextBatch returns the number of the batch that an attempt at a change of s needs.
+func NextBatch(s *State, a *Attempt) uint64 { return s.Feed.Batches + uint64(len(a.fed)) }
+
+// SetBatch gives the first attempt at a change of s its [NextBatch]. In a pooled job, the attempt may need further
+// ones. The error wraps [ErrDataChanged] if s has consumed other batches than those that precede this one.
 func SetBatch(t *Task, s *State, a *Attempt, b *batches.Batch) error {
-	if b.Previous != s.Feed.Hash {
+	next, previous := &fedBatch{example: t.Train, batch: b, firstID: s.Feed.Samples}, s.Feed.Hash
+	if len(a.fed) > 0 {
+		last := a.fed[len(a.fed)-1]
+		next.firstID, previous = last.ID(last.Len()), last.batch.Hash
+		next.firstMicrobatch = last.firstMicrobatch + t.planOf(&last.batch.Label).Microbatches()
+	}
+	if b.Previous != previous {
 		const text = "%w: batch %d of the feed follows other batches than those that the run has trained on"
 		return fmt.Errorf(text, ErrDataChanged, b.Number)
 	}
-	a.Fed, a.fed = &b.Label, &fedBatch{t.Train, b, s.Feed.Samples}
-	err := CheckLabel(t, a)
-	if err == nil {
-		err = Bind(t, s, a)
+	a.fed = append(a.fed, next)
+	err := checkKind(a.Kind, &b.Label)
+	if err == nil && (b.Has(batches.IsLast) || len(a.fed) == t.pooledBatches()) {
+		err = t.bindBatches(s, a)
 	}
 	if err != nil {
 		return fmt.Errorf("batch %d of the feed: %w", b.Number, err)
 	}
 	return nil
+}
+
+// bindBatches completes an attempt that has all its batches.
+func (t *Task) bindBatches(s *State, a *Attempt) error {
+	var labels []batches.Label
+	for _, f := range a.fed {
+		labels = append(labels, f.batch.Label)
+	}
+	a.Fed = batches.Pool(labels)
+	if err := CheckLabel(t, a); err != nil {
+		return err
+	}
+	return Bind(t, s, a)
 }
 
 // PrepareBatch does the slow part of [SetBatch] in advance, on any goroutine. SetBatch reports any error.
@@ -107,24 +132,65 @@ func CheckLabel(t *Task, a *Attempt) error {
 		return fmt.Errorf("it is missing, or the job's feed has none for the state change %q", a.Kind)
 	case a.Fed == nil:
 		return nil
-	case a.Fed.Has(batches.Validates) && a.Kind == Update:
-		return errors.New("it is a validation batch, but the run needs a training batch")
-	case !a.Fed.Has(batches.Validates) && a.Kind == Evaluate:
-		return errors.New("it is a training batch, but the run needs a validation batch")
 	}
-	return a.Fed.Check(t.Feed.LargestBatch)
+	each := a.Fed.Each()
+	all := batches.Pool(each)
+	if len(each) > t.pooledBatches() || all.Samples != a.Fed.Samples || all.Flags != a.Fed.Flags {
+		return fmt.Errorf("it does not match the %d batches that it pools", len(each))
+	}
+	for i := range each {
+		if err := cmp.Or(checkKind(a.Kind, &each[i]), each[i].Check(t.Feed.LargestBatch)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// planOf returns the microbatches of a batch, which keep its order.
+func checkKind(k Kind, l *batches.Label) error {
+	switch {
+	case l.Has(batches.Validates) && k == Update:
+		return errors.New("it is a validation batch, but the run needs a training batch")
+	case !l.Has(batches.Validates) && k == Evaluate:
+		return errors.New("it is a training batch, but the run needs a validation batch")
+	}
+	return nil
+}
+
+// planOf returns the microbatches of one batch, which keep its order.
 func (t *Task) planOf(l *batches.Label) shard.EvalPlan {
-	return shard.EvalPlan{N: l.Samples, Micro: t.Plan.Micro}
+	return shard.EvalPlan{N: l.Samples, Micro: t.trainer.fedMicrobatch(t)}
+}
+
+// FedMicrobatches returns the samples of each microbatch of an attempt that consumes batches, counted from its first.
+func FedMicrobatches(t *Task, a *Attempt) (all []shard.Range) {
+	first := 0
+	for _, l := range a.Fed.Each() {
+		plan := t.planOf(&l)
+		for i := range plan.Microbatches() {
+			lo, hi := plan.Range(i)
+			all = append(all, shard.Range{Lo: first + lo, Hi: first + hi})
+		}
+		first += l.Samples
+	}
+	return all
+}
+
+// fedBatchOf returns the batch that has one of the attempt's microbatches, or nil if its samples are stored.
+func (a *Attempt) fedBatchOf(microbatch int) *fedBatch {
+	for _, f := range slices.Backward(a.fed) {
+		if f.firstMicrobatch <= microbatch {
+			return f
+		}
+	}
+	return nil
 }
 
 // fedBatch is a batch of the feed as a dataset. A sample's ID is its position in the feed.
 type fedBatch struct {
-	example dataset.Dataset // the stored samples, which have the same shapes
-	batch   *batches.Batch
-	firstID uint64
+	example         dataset.Dataset // the stored samples, which have the same shapes
+	batch           *batches.Batch
+	firstID         uint64
+	firstMicrobatch int // within its attempt
 }
 
 var _ dataset.Weighted = (*fedBatch)(nil)
@@ -176,7 +242,7 @@ func (j *judge) checkBatch() error {
 	}
 	wantedSum := idSum // in a log entry, whose sum the members have compared
 	if a.fed != nil {
-		wantedSum = j.task.planOf(a.Fed).IDSum(a.fed.ID)
+		wantedSum = j.task.planOf(a.Fed).IDSum(a.fed[0].ID) // the IDs of pooled batches are consecutive
 	}
 	if j.verdict.Count != uint64(a.Fed.Samples) || idSum != wantedSum {
 		const text = "step %d: the nodes loaded %d samples (id-sum %016x) instead of the %d of the batch (%016x)"

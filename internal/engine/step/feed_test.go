@@ -79,7 +79,7 @@ func TestTheFeedEndsTheEpochsAndGivesTheirValidation(t *testing.T) {
 		}
 		b, epochs := feed.Batch(r.state.Feed.Batches), len(r.state.History)
 		if b.Has(batches.Validates) && b.Samples > 0 {
-			e, err := task.Evaluate(t.Context(), r.state.params, &fedBatch{task.Train, b, 0})
+			e, err := task.Evaluate(t.Context(), r.state.params, &fedBatch{example: task.Train, batch: b})
 			if err != nil {
 				t.Fatal(err)
 			}

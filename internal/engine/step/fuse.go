@@ -48,7 +48,7 @@ func (t *Task) fusionOf(microbatches int) fusion {
 // unitsAreMicrobatches reports whether no unit of an update has more than one microbatch.
 func (t *Task) unitsAreMicrobatches() bool {
 	s := t.Job.Sync
-	return s == nil || s.LocalSteps <= 1 && s.VirtualWorkers == t.Plan.MaxMicrobatches()
+	return s == nil || t.hasBatchWorkers() || s.LocalSteps <= 1 && s.VirtualWorkers == t.Plan.MaxMicrobatches()
 }
 
 // passShape returns the samples and the mean length that a workspace is planned for, as in nn.Model.NewLimitedWorkspace.

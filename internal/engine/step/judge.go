@@ -235,7 +235,7 @@ func (j *judge) listMicrobatches(share shard.Range) (all []microbatch) {
 			all = append(all, a.microbatch(a.Unit(place)))
 			continue
 		}
-		for step := a.Step; step < a.Step+UpdateSteps(t, a.Step); step++ {
+		for step := a.Step; step < a.Step+t.localSteps(a); step++ {
 			r := t.scheme.share(t, step, a.Unit(place))
 			for mb := r.Lo; mb < r.Hi; mb++ {
 				all = append(all, microbatch{kind: Update, step: step, index: mb})

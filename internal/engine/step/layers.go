@@ -3,12 +3,14 @@ package step
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/engine/diagnose"
 	"github.com/dlnode/dlnode/internal/engine/inference"
+	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/train/report"
 )
 
@@ -46,6 +48,7 @@ func (t *Task) useLayers() (err error) {
 			end += w.Len
 		}
 		t.windows = append(t.windows, exact.Window{Lo: start, Hi: end})
+		t.isQuantized = append(t.isQuantized, w.Use == nn.Weight)
 	}
 	if err := t.checkAttachedLen(); err != nil {
 		return err
@@ -65,7 +68,7 @@ func (t *Task) chooseScheme() (layerScheme, error) {
 	switch s := t.Job.Sync; {
 	case s == nil:
 		return exactSteps{}, nil
-	case s.LocalSteps <= 1 && s.VirtualWorkers == t.Job.Batch.Microbatches():
+	case t.hasBatchWorkers(), s.LocalSteps <= 1 && s.VirtualWorkers == t.Job.Batch.Microbatches():
 		return quantizedSteps{}, nil // the default, which suits a set smaller than a batch too
 	case s.VirtualWorkers < 1 || s.VirtualWorkers > t.Plan.MaxMicrobatches():
 		const text = "got %d, but with %d training samples a step has only %d microbatches " +
@@ -85,10 +88,10 @@ func (t *Task) chooseScheme() (layerScheme, error) {
 func (*layerTrainer) prepare(*batches.Batch) {}
 
 func (*layerTrainer) bind(_ *Task, _ *State, a *Attempt) error {
-	if a.Fed != nil && a.Fed.Program != "" {
+	if a.Fed != nil && slices.ContainsFunc(a.Fed.Each(), func(l batches.Label) bool { return l.Program != "" }) {
 		return errors.New("it has a program, but the job has none")
 	}
-	if a.fed != nil && a.fed.batch.Tensors != nil {
+	if slices.ContainsFunc(a.fed, func(f *fedBatch) bool { return f.batch.Tensors != nil }) {
 		return errors.New("it has the tensors of a step, but the job has no program")
 	}
 	a.checkedStep = max(a.Step, 1) - 1
@@ -97,6 +100,8 @@ func (*layerTrainer) bind(_ *Task, _ *State, a *Attempt) error {
 
 // validationBatchSize puts all samples into one batch, since they do not affect each other.
 func (*layerTrainer) validationBatchSize(t *Task) int { return max(1, t.EvalPlan.N) }
+
+func (*layerTrainer) fedMicrobatch(t *Task) int { return t.Plan.Micro }
 
 func (l *layerTrainer) newPasses(int) passes { return &layerPasses{l.exchanges} }
 
@@ -121,6 +126,7 @@ func (*layerTrainer) carriedLen(*Attempt) int { return 0 }
 
 func (l *layerTrainer) update(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	t.addToEpoch(s, a, vd)
+	t.weighShortUpdate(a, mean.Dense)
 	l.scheme.apply(t, s, mean.Dense, parallel)
 	t.updateTables(s, mean.Tables, parallel)
 	exact.Commit(s.TrainExps, vd.scalar)

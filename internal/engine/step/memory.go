@@ -234,7 +234,7 @@ func (t *Task) sumsInFloat32() bool {
 		terms := t.Plan.Microbatches(step)
 		return terms == 1 || terms == 2 && bits.OnesCount(uint(t.expectedCount(step))) == 1
 	}
-	return !t.HasPeriods() && !t.Feed.Training && direct(0) && direct(uint64(t.Plan.StepsPerEpoch()-1))
+	return !t.HasPeriods() && !t.Feed.Training && !t.isPooled() && direct(0) && direct(uint64(t.Plan.StepsPerEpoch()-1))
 }
 
 // CheckMemory returns a *memlimit.Error if this machine can't hold the given number of nodes, which train together.

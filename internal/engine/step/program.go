@@ -22,6 +22,7 @@ import (
 
 // programTrainer is the trainer of a job with a tensor program.
 //
+//   - An attempt finds the steps for its batches: see program_binding.go.
 //   - A pass runs the stages of a traced.Step, whose exchanges may also gather: see program_passes.go.
 //   - The sum of an update has the windows of the program, and is not divided.
 //   - Losses and metrics are results of the program, whose terms travel in the headers: see program_trailers.go.
@@ -35,6 +36,7 @@ func (t *Task) useProgram(compiled *traced.Program) {
 	t.trainer, t.scheme, t.scalarNames = p, programSteps{}, p.Scalars
 	for _, w := range p.Windows {
 		t.windows = append(t.windows, exact.Window{Lo: w.Lo, Hi: w.Hi})
+		t.isQuantized = append(t.isQuantized, w.IsPooledGradient)
 	}
 	needs := p.Needs()
 	t.messages = messageLimits{
@@ -52,28 +54,31 @@ func (t *Task) useProgram(compiled *traced.Program) {
 	}
 }
 
-// programSteps is the scheme of a program: each step sums the terms of its microbatches at full precision.
+// programSteps is the scheme of a program: each step sums the terms of its microbatches. With sync, each of these is a
+// virtual worker, which quantizes its gradients.
 type programSteps struct{ microbatchUnits }
 
-func (programSteps) steps(*Task, uint64) int { return 1 }
+func (programSteps) steps(t *Task, first uint64) int { return t.pooledSteps(first) }
 
 func (programSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
-	return w.pass(w.attempt.microbatch(unit), then, params, false, w.gradReady)
+	mb := w.attempt.microbatch(unit)
+	if w.task.Job.Sync == nil {
+		return w.pass(mb, then, params, false, w.gradReady)
+	}
+	if w.virtual == nil { // see allotment.lazyGradients
+		w.virtual = newVirtualMemory(w.task)
+	}
+	err := w.pass(mb, then, params, false, func(lo int, g []float32) {
+		w.injectFault(lo, g)
+		w.contribute(unit, lo, lo+len(g), w.grads)
+	})
+	w.engine.passes.hashResults(w, &w.virtual.hash)
+	return err
 }
 
 func (programSteps) divisor(*Task, *Attempt) float64 { return 1 }
 
 func (programSteps) gradient([]float32) []float32 { return nil }
-
-// A boundStep is the step of a program that an attempt computes, with its arguments.
-type boundStep struct {
-	step    *traced.Step // nil without samples
-	start   traced.Start
-	shared  *traced.Shared // the engine starts it
-	failure string         // Meta.Failure
-}
-
-func (b *boundStep) hasSamples() bool { return b.step != nil }
 
 func (s *State) ofProgram() traced.State { return traced.State{Weights: s.params, Others: s.slots[0]} }
 
@@ -84,58 +89,16 @@ func (p *programTrainer) prepare(b *batches.Batch) {
 	}
 }
 
-func (p *programTrainer) bind(t *Task, s *State, a *Attempt) (err error) {
-	bound := &a.program
-	bound.start, bound.failure = traced.Start{State: s.ofProgram(), Rate: t.rate(s, s.Step)}, s.Failure
-	kind, size, isFirst := program.Train, 0, s.Samples == 0
-	if a.Kind == Evaluate {
-		kind, isFirst = program.Test, !s.IsValidating()
-	}
-	switch {
-	case a.Fed != nil:
-		size = a.Fed.Samples
-		next := State{Meta: s.Meta}
-		next.Feed.consume(a.Fed)
-		bound.start.Rate = t.rate(&next, s.Step)
-	case t.consumesBatch(a.Kind):
-	case a.Kind == Update:
-		size = t.Plan.Count(s.Step)
-	case a.Kind == Evaluate:
-		_, plan := t.validationPlan(a.validationBatch)
-		size = plan.N
-	}
-	if isFirst {
-		bound.start.Initial = t.start.slots[0]
-	}
-	switch {
-	case size == 0:
-	case a.Fed != nil && a.Fed.Program != "":
-		bound.step, err = p.Further(a.Fed.Program, kind, size)
-	default:
-		if bound.step = p.Step(kind, size); bound.step == nil {
-			err = traced.NoStepError(kind, size)
-		}
-	}
-
-	if err == nil && size > 0 && a.fed != nil {
-		err = checkFed(bound.step, a.fed.batch)
-	}
-
-	// The step for one sample computes everything in its update. So other attempts check the first step, whose batch
-	// is full, and not the previous one.
-	a.checkedStep, a.hasIdlePasses = 0, a.Kind == Update && size == 1 && bound.step != p.Main
-	return err
+func (*programTrainer) validationBatchSize(t *Task) int {
+	return t.TestBatches().Micro
 }
 
-// checkFed returns an error unless a step can read a batch.
-func checkFed(s *traced.Step, b *batches.Batch) error {
-	if b.Tensors != nil {
-		return s.CheckTensors(b.Tensors)
+func (*programTrainer) fedMicrobatch(t *Task) int {
+	if t.isPooled() {
+		return max(1, t.Feed.LargestBatch)
 	}
-	return s.CheckSamples()
+	return t.Plan.Micro
 }
-
-func (*programTrainer) validationBatchSize(t *Task) int { return t.TestBatches().Micro }
 
 func (*programTrainer) exchangesOf(a *Attempt) []exchangeSize {
 	if !a.program.hasSamples() {
@@ -145,10 +108,13 @@ func (*programTrainer) exchangesOf(a *Attempt) []exchangeSize {
 }
 
 func (*programTrainer) mostMicrobatches(t *Task) int {
-	samples := min(t.EvalPlan.N, t.TestBatches().Micro)
 	if t.Feed.Validation {
-		samples = t.Feed.LargestBatch
+		return max(t.maxUnits(), t.mostFedMicrobatches())
 	}
+	if t.isPooled() {
+		return t.pooledBatches()
+	}
+	samples := min(t.EvalPlan.N, t.TestBatches().Micro)
 	return max(t.maxUnits(), shard.EvalPlan{N: samples, Micro: t.Plan.Micro}.Microbatches())
 }
 

@@ -34,9 +34,7 @@ func (p *programTrainer) newPasses(workers int) passes {
 }
 
 func (p *programPasses) begin(a *Attempt) {
-	if bound := &a.program; bound.hasSamples() {
-		bound.shared = bound.step.NewShared(bound.start)
-	}
+	a.program.startShared()
 	for i := range p.byWorker {
 		p.byWorker[i].trailers = p.byWorker[i].trailers[:0]
 	}
@@ -57,10 +55,11 @@ func (p *programPasses) runner(w *worker) *traced.Runner {
 // run ignores the parameters, since the attempt has the whole state.
 func (p *programPasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g []float32)) error {
 	a, mb, pass := w.attempt, w.current.loaded, &p.byWorker[w.index]
-	step, shared := a.program.step, a.program.shared
-	if mb.kind != a.Kind { // a spot check
-		step = p.main
+	step := p.main // of a spot check in another attempt than an update
+	if mb.kind == a.Kind {
+		step = a.program.steps[mb.index]
 	}
+	shared := a.program.shared[step]
 	if w.checking { // it repeats the shared values too, which in a dispute are those of another attempt
 		shared = step.NewShared(a.program.start)
 	}
@@ -119,7 +118,7 @@ func (p *programPasses) collect(ctx context.Context, w *worker, a *Attempt) ([]b
 		trailers = append(trailers, p.byWorker[i].trailers...)
 	}
 	w.ctx = ctx
-	carried, err := a.program.shared.Carried(p.runner(w), a.exchanged.received)
+	carried, err := a.program.shared[a.program.step].Carried(p.runner(w), a.exchanged.received)
 	if err != nil {
 		return nil, nil, programError(ctx, err)
 	}

@@ -41,7 +41,7 @@ func (*programTrainer) cutResults(header []byte, a *Attempt, vd *Verdict) (rest 
 		return header, nil
 	}
 	if vd.trailers == nil {
-		vd.trailers = make([][]byte, a.program.step.Microbatches())
+		vd.trailers = make([][]byte, len(a.program.steps))
 	}
 	return vd.cutTrailers(header, a.program.step.TrailerBytes)
 }

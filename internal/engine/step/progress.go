@@ -26,7 +26,7 @@ func (e *Engine) Progress() (a *Attempt, done float64) {
 	}
 	passes := e.share.Len()
 	if a.Kind == Update {
-		passes = int(UpdateSteps(e.task, a.Step)) * e.task.microbatchesOf(a.Step, e.share).Len()
+		passes = int(e.task.localSteps(a)) * e.task.microbatchesOf(a.Step, e.share).Len()
 	}
 	for _, w := range e.workers {
 		done += float64(w.meter.done.Load()) + float64(math.Float64frombits(w.meter.running.Load())*float64(1+w.meter.fused.Load()))

@@ -46,7 +46,7 @@ type samples struct {
 	source             // of its samples
 	indices []int      // their indices in data
 	places  [][]byte   // their memory; empty unless the dataset is in memory
-	x, y    []float32  // buffers for Plan.Micro samples
+	x, y    []float32  // buffers for the largest microbatch
 	weights []float32  // likewise; used if the dataset has sample weights
 	mean    weightMean
 	masked  maskedMean
@@ -78,7 +78,7 @@ type source struct {
 }
 
 func newSamples(t *Task) *samples {
-	info, width, micro := t.Train.Info(), t.Trained.InputLen(), t.Plan.Micro
+	info, width, micro := t.Train.Info(), t.Trained.InputLen(), t.mostInMicrobatch()
 	s := &samples{
 		task: t, indices: make([]int, 0, micro), ids: make([]uint64, micro), weights: make([]float32, micro),
 		x: make([]float32, micro*width), y: make([]float32, micro*info.Target), ctx: context.Background(),
@@ -273,7 +273,9 @@ func (t *Task) samplesOf(mb microbatch, list []int) (dataset.Dataset, []int) {
 	switch {
 	case mb.fed != nil:
 		data, plan = mb.fed, t.planOf(&mb.fed.batch.Label)
+		mb.index -= mb.fed.firstMicrobatch
 	case mb.kind == Update:
+		mb = t.inPlan(mb)
 		return t.Train, t.Plan.Samples(mb.step, mb.index, list)
 	case t.HasPeriods():
 		return t.Train, t.scoredSamples(mb, list)

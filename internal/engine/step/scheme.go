@@ -2,6 +2,7 @@ package step
 
 import (
 	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -14,6 +15,9 @@ import (
 //	quantizedSteps   virtual worker   its gradient, quantized                 1
 //	rounds           virtual worker   its change of the weights, quantized    up to local_steps
 //	programSteps     microbatch       its terms of the program's sums         1
+//
+// In a pooled job, the microbatches of an update are the batches of several steps: see pooled.go. With sync, the terms
+// of a program's gradient are then quantized too.
 //
 // A unit's contribution is a function of the state and the unit's index, so any node can compute it, at any time. A scheme is stateless.
 // Its methods take the task as an argument because copies of a task share the scheme.
@@ -33,8 +37,25 @@ type scheme interface {
 	gradient(mean []float32) []float32
 }
 
-// UpdateSteps returns the number of steps of the update that starts at step first: 1, or the length of a round.
+// UpdateSteps returns the number of steps of the update that starts at step first: 1, the pooled steps, or the
+// length of a round. With a feed, that is the most.
 func UpdateSteps(t *Task, first uint64) uint64 { return uint64(t.scheme.steps(t, first)) }
+
+// Steps is [UpdateSteps] for an attempt. It is exact once that has its batches.
+func Steps(t *Task, a *Attempt) uint64 {
+	if a.Fed != nil {
+		return uint64(len(a.Fed.Each()))
+	}
+	return UpdateSteps(t, a.Step)
+}
+
+// localSteps returns the number of steps that each unit of an update takes, one after the other.
+func (t *Task) localSteps(a *Attempt) uint64 {
+	if a.round == nil {
+		return 1
+	}
+	return UpdateSteps(t, a.Step)
+}
 
 // UpdateUnits returns the number of units of work of the update that starts at step first.
 func UpdateUnits(t *Task, first uint64) int { return t.scheme.units(t, first) }
@@ -64,19 +85,21 @@ func ExchangedLen(t *Task) int { return SumLen(t) + t.ExchangedParams() - t.Trai
 
 // maxUpdateSamples returns the largest number of samples of an update.
 func (t *Task) maxUpdateSamples() int {
-	if s := t.Job.Sync; s != nil {
-		return t.Plan.Global * max(1, s.LocalSteps)
-	}
+	samples := t.Plan.Global
 	if t.Feed.Training {
-		return t.Feed.LargestBatch
+		samples = t.Feed.LargestBatch
 	}
-	return t.Plan.Global
+	samples *= t.pooledBatches()
+	if s := t.Job.Sync; s != nil {
+		return samples * max(1, s.LocalSteps)
+	}
+	return samples
 }
 
 // maxEvaluatedSamples returns the largest number of samples of an evaluation, and at least 1.
 func (t *Task) maxEvaluatedSamples() int {
 	if t.Feed.Validation {
-		return t.Feed.LargestBatch
+		return t.Feed.LargestBatch * t.pooledBatches()
 	}
 	return max(1, t.EvalPlan.N)
 }
@@ -85,9 +108,14 @@ func (t *Task) maxEvaluatedSamples() int {
 // than the usual one.
 func (t *Task) maxUnits() int {
 	if t.Feed.Training {
-		return shard.EvalPlan{N: t.Feed.LargestBatch, Micro: t.Plan.Micro}.Microbatches()
+		return t.mostFedMicrobatches()
 	}
 	return MostUnits(t)
+}
+
+// mostFedMicrobatches returns the most microbatches of an attempt that consumes batches.
+func (t *Task) mostFedMicrobatches() int {
+	return t.pooledBatches() * t.planOf(&batches.Label{Samples: t.Feed.LargestBatch}).Microbatches()
 }
 
 // plannedCount returns the number of samples in steps [first, first+steps).
@@ -139,7 +167,7 @@ func (t *Task) hasVirtualWorkers(a *Attempt) bool { return a.Kind == Update && t
 // microbatchUnits provides the methods of the schemes whose units are the microbatches of one step.
 type microbatchUnits struct{}
 
-func (microbatchUnits) units(t *Task, step uint64) int { return t.Plan.Microbatches(step) }
+func (microbatchUnits) units(t *Task, step uint64) int { return t.microbatchesAt(step) }
 
 func (microbatchUnits) share(_ *Task, _ uint64, unit int) shard.Range {
 	return shard.Range{Lo: unit, Hi: unit + 1}
@@ -171,19 +199,24 @@ func (exactSteps) compute(w *worker, unit int, params []float32, then microbatch
 // everyStep provides the methods of the schemes that pass each step's mean gradient to the job's optimizer.
 type everyStep struct{}
 
-func (everyStep) steps(*Task, uint64) int { return 1 }
+func (everyStep) steps(t *Task, first uint64) int { return t.pooledSteps(first) }
 
 func (everyStep) divisor(t *Task, a *Attempt) float64 {
 	if a.Fed != nil {
 		return float64(a.Fed.Samples)
 	}
-	return float64(t.expectedCount(a.Step))
+	count := 0
+	for i := range t.pooledSteps(a.Step) {
+		count += t.expectedCount(a.Step + uint64(i))
+	}
+	return float64(count)
 }
 
 func (everyStep) gradient(mean []float32) []float32 { return mean }
 
 func (everyStep) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
-	u := t.Optimizer.Begin(t.rate(s, s.Step), s.params[:s.dense], mean, s.slots[:s.denseSlots], s.Inherited+s.Step)
+	rate := t.rate(s, s.Step) * t.rateFactor(s)
+	u := t.Optimizer.Begin(rate, s.params[:s.dense], mean, s.slots[:s.denseSlots], t.updatesBefore(s))
 	parallel(u.Len(), u.Do)
 }
 

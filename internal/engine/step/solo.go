@@ -146,12 +146,12 @@ type Feed func(number uint64) (*batches.Batch, error)
 // SetFeed gives a Solo the batches that a task with a feed needs.
 func SetFeed(r *Solo, feed Feed) { r.feed = feed }
 
-// takeBatch completes an attempt that needs a batch.
+// takeBatch gives an attempt the next batch that it needs.
 func (r *Solo) takeBatch(a *Attempt) error {
 	if r.feed == nil {
 		return errors.New("a job with a feed needs a node with a run directory, into which its batches are written")
 	}
-	batch, err := r.feed(r.state.Feed.Batches)
+	batch, err := r.feed(NextBatch(r.state, a))
 	if err != nil {
 		return err
 	}
@@ -182,8 +182,8 @@ type Recomputed struct {
 	Kind         Kind
 	Step         uint64 // steps done after the change
 	Microbatches int    // over all ranks; the number of virtual workers if Virtual is set
-	Virtual      bool   // the change is an update of a job with sync
-	Steps        uint64 // 1 for an update, or the length of a round; otherwise 0
+	Virtual      bool   // the change is an update of a job with sync or pooled steps
+	Steps        uint64 // of an update; otherwise 0
 	Samples      uint64
 	Watch        string // checksum of the state before the change
 	Gradient     string // sum of the fixed-point gradient; "" if there was no update
@@ -203,7 +203,7 @@ func (r *Solo) Compute(ctx context.Context) (Recomputed, error) {
 		Samples: r.verdict.Count, Watch: r.Watch(),
 	}
 	if a.Kind == Update {
-		got.Steps, got.Virtual = UpdateSteps(r.task, s.Step), r.task.hasVirtualWorkers(a)
+		got.Steps, got.Virtual = Steps(r.task, a), r.task.Job.HasVirtualWorkers()
 		got.Step += got.Steps
 		if !r.verdict.Skip {
 			got.Gradient = fmt.Sprintf("%016x", r.verdict.GradSum)
@@ -229,7 +229,7 @@ func StateAfter(ctx context.Context, r *Solo, step uint64) (*checkpoint.Snapshot
 // next makes attempts at the next state change until one succeeds.
 func (r *Solo) next(ctx context.Context) error {
 	a := NextAttempt(r.task, r.state)
-	if NeedsBatch(r.task, a) {
+	for NeedsBatch(r.task, a) {
 		if err := r.takeBatch(a); err != nil {
 			return err
 		}

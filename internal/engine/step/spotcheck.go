@@ -134,12 +134,18 @@ func DrawMicrobatch(t *Task, a *Attempt, rank int, share shard.Range) int {
 		share = shard.Range{Lo: unit, Hi: unit + 1}
 	}
 	r := t.microbatchesOf(a.SpotCheckStep(), share)
-	if r.Len() == 0 && a.Kind == Update && a.Fed != nil {
-		r = shard.Range{Hi: Microbatches(t, a)}
-	} else if r.Len() == 0 {
-		r = shard.Range{Hi: t.Plan.Microbatches(a.SpotCheckStep())}
+	if r.Len() == 0 {
+		r = shard.Range{Hi: CheckableMicrobatches(t, a)}
 	}
 	return r.Lo + int(x%uint64(r.Len()))
+}
+
+// CheckableMicrobatches returns the number of microbatches of the step that an attempt checks.
+func CheckableMicrobatches(t *Task, a *Attempt) int {
+	if a.Kind == Update && a.Fed != nil {
+		return Microbatches(t, a)
+	}
+	return t.microbatchesAt(a.SpotCheckStep())
 }
 
 // An audit compares the whole state of all ranks and makes spot checks. Any rank can request

@@ -40,10 +40,10 @@ func gatherRows(dst, table []float32, indices []uint32, width int) []float32 {
 func (t *Task) updateTables(s *State, means [][]rowsum.Rows, parallel ParallelFor) {
 	for i, parts := range means {
 		table, optimizer := &s.tables[i], t.TableOptimizers[i]
-		rate := t.reducedRate(s, t.RateOf(optimizer, s.Step))
+		rate := t.reducedRate(s, t.RateOf(optimizer, s.Step)) * t.rateFactor(s)
 		table.ensureChecksums(parallel)
 		rule := func(params, grads []float32, slots [][]float32) {
-			optimizer.UpdateRows(rate, params, grads, slots, s.Inherited+s.Step)
+			optimizer.UpdateRows(rate, params, grads, slots, t.updatesBefore(s))
 		}
 		changes, errs := make([]uint64, len(parts)), make([]error, len(parts))
 		parallel(len(parts), func(k int) { changes[k], errs[k] = table.update(parts[k], rule) })

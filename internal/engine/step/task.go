@@ -32,6 +32,7 @@ type Task struct {
 	trainer         trainer              // what trains: layers or a program
 	scheme          scheme               // how an update is divided into units of work
 	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
+	isQuantized     []bool               // by window, whether virtual workers quantize it; the last ones may be absent
 	messages        messageLimits        // of the trainer
 	metrics         []summedMetric       // loss, scalar metrics and confusion matrices, with their sums in evaluation
 	trainMetrics    []summedMetric       // loss and scalar metrics, with their sums in training

@@ -45,6 +45,8 @@ type computer interface {
 	bind(t *Task, s *State, a *Attempt) error
 	// validationBatchSize returns how many stored validation samples one attempt evaluates, which is at least 1.
 	validationBatchSize(t *Task) int
+	// fedMicrobatch returns the size of the microbatches into which a batch of the feed is divided.
+	fedMicrobatch(t *Task) int
 	// newPasses returns the passes of an engine with some workers.
 	newPasses(workers int) passes
 }

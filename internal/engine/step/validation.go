@@ -11,7 +11,7 @@ import (
 )
 
 // RunningValidation is the progress of the validation after an epoch, which takes one state change for each of its
-// batches. It is zero between validations.
+// batches, unless it pools them. It is zero between validations.
 type RunningValidation struct {
 	ValidationBatches uint64          `json:"validation_batches,omitempty"`
 	ValidationSamples uint64          `json:"validation_samples,omitempty"`
@@ -26,22 +26,22 @@ func (t *Task) ValidationBatches() shard.EvalPlan {
 	return shard.EvalPlan{N: t.EvalPlan.N, Micro: t.trainer.validationBatchSize(t)}
 }
 
-// validationPlan returns the first stored sample of a validation batch, and the microbatches from that sample on. There
-// are none if there is no such batch.
+// validationPlan returns the first stored sample of a validation batch, and the microbatches from that sample on, with
+// those of the batches that are pooled with it. There are none if there is no such batch.
 func (t *Task) validationPlan(batch uint64) (first int, plan shard.EvalPlan) {
 	plan.Micro = t.EvalPlan.Micro
 	if all := t.ValidationBatches(); batch < uint64(all.Microbatches()) {
-		lo, hi := all.Range(int(batch))
+		lo, _ := all.Range(int(batch))
+		_, hi := all.Range(min(int(batch)+t.pooledBatches(), all.Microbatches()) - 1)
 		first, plan.N = lo, hi-lo
 	}
 	return first, plan
 }
 
-// validateBatch adds a successful evaluation of one batch to the running validation, and ends that after its last
-// batch.
+// validateBatch adds a successful evaluation to the running validation, and ends that after its last batch.
 func (t *Task) validateBatch(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	running := &s.Feed.RunningValidation
-	running.ValidationBatches++
+	running.ValidationBatches += uint64(t.evaluatedBatches(a))
 	running.ValidationSamples += vd.Count
 	results := t.trainer.test(t, s, a, vd, mean, parallel)
 
@@ -53,6 +53,19 @@ func (t *Task) validateBatch(s *State, a *Attempt, vd *Verdict, mean Gradient, p
 		*running = RunningValidation{}
 		t.endEvaluation(s, results)
 	}
+}
+
+// evaluatedBatches returns the number of batches that an evaluation consumes.
+func (t *Task) evaluatedBatches(a *Attempt) int {
+	if a.Fed != nil {
+		return len(a.Fed.Each())
+	}
+	return max(1, min(t.pooledBatches(), t.ValidationBatches().Microbatches()-int(a.validationBatch)))
+}
+
+// LastValidationBatch returns the number of the last batch that an evaluation consumes.
+func LastValidationBatch(t *Task, a *Attempt) uint64 {
+	return a.validationBatch + uint64(t.evaluatedBatches(a)) - 1
 }
 
 // endEvaluation adds the validation metrics to the last epoch, and to the earlier epochs of its round.
@@ -78,7 +91,7 @@ func (t *Task) endEvaluation(s *State, v *Evaluation) {
 // it also stores in vd.Metrics. A validation without samples has no results.
 func (t *Task) addToValidation(s *State, a *Attempt, vd *Verdict) *Evaluation {
 	running := &s.Feed.RunningValidation
-	if running.ValidationBatches == 1 {
+	if a.validationBatch == 0 {
 		running.ValidationSums = make([]report.Number, t.numSums(Evaluate))
 	}
 	sumsOf := t.evaluatedSums(a, vd.scalars, exact.Bits(t.maxEvaluatedSamples()))

@@ -7,7 +7,6 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/rng"
 	"github.com/dlnode/dlnode/internal/compute/rowset"
-	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -24,10 +23,18 @@ import (
 // virtualWorkers provides the methods that the schemes with virtual workers share.
 type virtualWorkers struct{}
 
-func (virtualWorkers) units(t *Task, _ uint64) int { return t.Job.Sync.VirtualWorkers }
+func (virtualWorkers) units(t *Task, step uint64) int {
+	if t.hasBatchWorkers() {
+		return microbatchUnits{}.units(t, step)
+	}
+	return t.Job.Sync.VirtualWorkers
+}
 
 // share divides the microbatches evenly. In the last step of an epoch, some virtual workers may get none.
 func (virtualWorkers) share(t *Task, step uint64, unit int) shard.Range {
+	if t.hasBatchWorkers() {
+		return microbatchUnits{}.share(t, step, unit)
+	}
 	microbatches := t.Plan.Microbatches(step)
 	n, all := int64(microbatches), int64(t.Job.Sync.VirtualWorkers)
 	if t.Sharded() { // a virtual worker has the same shards in every step
@@ -61,7 +68,7 @@ func newVirtualMemory(t *Task) *virtualMemory {
 
 // virtualLengths returns the lengths of the vectors of a virtualMemory.
 func (t *Task) virtualLengths() (result, gradient, second int) {
-	switch s, params := t.Job.Sync, t.Trained.NumDenseParams(); {
+	switch s, params := t.Job.Sync, t.GradientLen(); {
 	case s == nil:
 		return 0, 0, 0
 	case s.LocalSteps <= 1:
@@ -81,7 +88,8 @@ func (w *worker) shareGradient(step uint64, share shard.Range, then microbatch, 
 		if last {
 			next = then
 		}
-		err := w.pass(microbatch{kind: Update, step: step, index: mb}, next, params, false, func(lo int, g []float32) {
+		this := microbatch{kind: Update, step: step, index: mb, fed: w.attempt.fedBatchOf(mb)}
+		err := w.pass(this, next, params, false, func(lo int, g []float32) {
 			w.injectFault(lo, g)
 			if part := sum[lo : lo+len(g)]; len(g) > 0 && &part[0] != &g[0] {
 				accumulate(w.parallel, part, g, mb == share.Lo)
@@ -163,11 +171,11 @@ func (t *Task) tableNoise(step uint64, unit, table int) rng.Stream {
 // kernel.Quantize only at the end of a tensor. Batch statistics and second moments are not quantized: they are few, and must not change
 // sign.
 func (t *Task) quantize(x []float32, lo int, noise rng.Stream) {
-	tensors, hi := t.Trained.Tensors(), lo+len(x)
-	first := sort.Search(len(tensors), func(i int) bool { return t.windows[i].Hi > lo })
-	for i := first; i < len(tensors) && t.windows[i].Lo < hi; i++ {
+	windows, hi := len(t.isQuantized), lo+len(x)
+	first := sort.Search(windows, func(i int) bool { return t.windows[i].Hi > lo })
+	for i := first; i < windows && t.windows[i].Lo < hi; i++ {
 		from, to := max(lo, t.windows[i].Lo), min(hi, t.windows[i].Hi)
-		if tensors[i].Use == nn.Weight {
+		if t.isQuantized[i] {
 			kernel.Quantize(x[from-lo:to-lo], from, noise)
 		}
 	}

@@ -61,6 +61,9 @@ func (t *Task) buildProgram() error {
 	if t.Validation != nil {
 		t.EvalPlan = shard.EvalPlan{N: t.Validation.Len(), Micro: t.Plan.Micro}
 	}
+	if t.Validation != nil && j.Batch.Pooled > 0 { // each batch is a microbatch
+		t.EvalPlan = t.TestBatches()
+	}
 	if err := t.compileProgram(); err != nil {
 		return j.Blame("program.steps", err)
 	}
@@ -119,6 +122,7 @@ func (t *Task) compileProgram() error {
 			LargestTest: t.TestBatches().Micro,
 			LargestFed:  t.Feed.LargestBatch,
 			Numerics:    numerics.Of(t.Job.Numerics),
+			Pooled:      t.Job.Batch.Pooled,
 		})
 		if err != nil {
 			return err

@@ -18,6 +18,7 @@
 //	state.go              where the variables lie in the vectors of a training state
 //	step.go, slots.go     one compiled step; where its tensors lie in memory
 //	batch.go              how microbatches share tensors of any shapes
+//	pooled.go             steps whose microbatches are whole batches
 //	needs.go              the memory and the messages of the steps
 //	further.go            the steps that a feed brings for batches of other shapes
 //	shared.go, pass.go    the stages of a step, on a node and in a microbatch

@@ -34,7 +34,7 @@ func (p *Program) addGuards() {
 			continue
 		}
 		window, end := p.Windows[i], p.GradientLen()
-		flags := Window{end, end + 1, window.Name}
+		flags := Window{Lo: end, Hi: end + 1, Name: window.Name}
 		if isTestedByElement[sum.Whole] {
 			flags.Hi = end + window.Hi - window.Lo
 		}

@@ -37,6 +37,9 @@ func (p *Pass) Begin(s *Step, index int, samples, gradient []float32) {
 // BeginWithTensors is like Begin, given the whole batch with the shapes of Step.Batch.
 func (p *Pass) BeginWithTensors(s *Step, index int, batch []program.Tensor, gradient []float32) {
 	microbatch := p.begin(s, index, gradient)
+	if s.plan.IsPooled { // the batch is the microbatch
+		microbatch.Offset = 0
+	}
 	for i, whole := range batch {
 		part := p.slots[i].Data
 		first := min(len(part)/microbatch.Size*microbatch.Offset, len(whole.Data))

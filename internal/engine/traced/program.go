@@ -34,6 +34,9 @@ type Config struct {
 	LargestFed  int // the size of the largest batch of a feed; 0 without a feed
 	Numerics    int // the version of the run, by which its steps are divided; not 0
 
+	// Pooled is the most batches of a state change if the job pools them, and otherwise 0. Microbatch is then Batch.
+	Pooled int
+
 	isProbe bool
 }
 
@@ -63,6 +66,9 @@ type Program struct {
 type Window struct {
 	Lo, Hi int
 	Name   string // for messages
+
+	// IsPooledGradient says that the sum may be quantized. A single number is not, since it may be a count.
+	IsPooledGradient bool
 }
 
 // New compiles the steps of a checked file. It allocates no tensor of the state or of a step.
@@ -87,6 +93,9 @@ func newDivided(file *program.File, c Config) (*Program, error) {
 	if largest := c.largest(); (largest-1)/c.Microbatch >= maxMicrobatches {
 		const text = "a batch of %d samples has more than %d microbatches of %d"
 		return nil, fmt.Errorf(text, largest, maxMicrobatches, c.Microbatch)
+	}
+	if c.Pooled > maxMicrobatches {
+		return nil, fmt.Errorf("a step pools %d batches, want at most %d", c.Pooled, maxMicrobatches)
 	}
 	p := &Program{config: c}
 	if err := p.placeVariables(file.State); err != nil {

@@ -140,11 +140,11 @@ func unpackSums(shared []program.Tensor, sums []divide.Transfer, totals []float6
 }
 
 // unpackGathers writes what the microbatches have sent for some gathers to their shared slots, which are zero. The part
-// of a microbatch may be nil.
+// of a microbatch may be nil, and the last ones may be absent.
 func (s *Step) unpackGathers(shared []program.Tensor, gathers []divide.Transfer, parts [][]byte) {
 	written := make([]int, len(gathers))
-	for i, microbatch := range s.plan.Microbatches {
-		part := parts[i]
+	for i, part := range parts {
+		microbatch := s.plan.Microbatches[i]
 		for k, gather := range gathers {
 			shape := s.plan.Local[microbatch.Variant][gather.Part]
 			if part != nil {

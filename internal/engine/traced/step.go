@@ -51,7 +51,7 @@ type Exchange struct {
 // Report says how well the step is divided.
 func (s *Step) Report() divide.Report { return s.plan.Report }
 
-// Microbatches returns the number of microbatches.
+// Microbatches returns the number of microbatches. A pooled state change may have fewer.
 func (s *Step) Microbatches() int { return len(s.plan.Microbatches) }
 
 // newStep divides a step, which has yet to be compiled.
@@ -77,7 +77,12 @@ func (s *Step) divide(described *program.Step) (err error) {
 	if s.scalars, err = scalarsOf(described.Logs, f.OutputShapes()[states:]); err != nil && !c.isProbe {
 		return err
 	}
-	if s.plan, err = divide.New(f, states, divide.Sizes(s.BatchSize, c.Microbatch), c.Numerics); err != nil {
+	if c.Pooled > 0 {
+		s.plan, err = s.program.pooledPlan(described, f)
+	} else {
+		s.plan, err = divide.New(f, states, divide.Sizes(s.BatchSize, c.Microbatch), c.Numerics)
+	}
+	if err != nil {
 		return err
 	}
 	if work := s.plan.Report.MostUpdateWork; work > maxUpdateWork {
@@ -163,11 +168,12 @@ func (s *Step) ownWindows() (windows []Window) {
 	end := 0
 	for _, sum := range s.gradient {
 		shape := s.plan.Shared[sum.Whole]
-		windows = append(windows, Window{end, end + shape.Len(), fmt.Sprint("a tensor of the shape ", shape.Dims)})
-		end += shape.Len()
+		w := Window{Lo: end, Hi: end + shape.Len(), Name: fmt.Sprint("a tensor of the shape ", shape.Dims)}
+		w.IsPooledGradient = s.plan.IsPooled && sum.Name == divide.GradientName && shape.Len() > 1
+		windows, end = append(windows, w), w.Hi
 	}
 	if len(windows) == 0 {
-		return []Window{{0, 1, "the model"}}
+		return []Window{{Hi: 1, Name: "the model"}}
 	}
 	return windows
 }

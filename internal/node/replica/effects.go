@@ -92,7 +92,7 @@ type (
 		Applied    bool       // it was an update and was not skipped
 		Total, Own uint64     // sums modulo 2^64 of the gradient's integers, of all ranks and of this one
 
-		ValidationBatch uint64 // the number of its batch within a validation on a feed
+		ValidationBatch uint64 // the number of its last batch within a validation on a feed
 	}
 	// BaseValidated reports the loss and the metrics of the initial state, in the order of Task.Scalars.
 	BaseValidated struct{ Scalars []float64 }

@@ -26,7 +26,7 @@ const usualFeedWait = 500 * time.Millisecond
 
 func (n *Node) awaitBatch(now time.Time) {
 	n.gen.unfed = &batchWait{now}
-	n.emit(Feed{n.gen.name, n.state.Feed.Batches})
+	n.emit(Feed{n.gen.name, step.NextBatch(n.state, n.gen.attempt)})
 }
 
 // Fed receives the batch that the running attempt of a view waits for.
@@ -72,7 +72,7 @@ func (n *Node) waitingForBatch(now time.Time) string {
 	if n.waitedForBatch(now) < usualFeedWait {
 		return ""
 	}
-	return fmt.Sprintf("batch %d from the program that writes the feed", n.state.Feed.Batches)
+	return fmt.Sprintf("batch %d from the program that writes the feed", step.NextBatch(n.state, n.gen.attempt))
 }
 
 // onlyAwaitsBatch reports whether the node waits for a slow writer with a state that it may save, and so can leave.

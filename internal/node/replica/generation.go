@@ -412,7 +412,6 @@ func (n *Node) apply(now time.Time, vd *step.Verdict, reduced step.Reduced) {
 	g.audit = vd.Audit
 	n.keepEntry(a, g.view, vd, reduced)
 	n.epochGradient.Keep(n.task, a, vd.Skip, reduced.Mean.Dense, n.parallel)
-	validationBatch := s.Feed.ValidationBatches
 	g.committing = n.clock(func() { step.Commit(n.task, s, a, vd, reduced.Mean, n.parallel) })
 	n.donor.current = nil
 	n.views.Progress(s.Transition)
@@ -420,7 +419,7 @@ func (n *Node) apply(now time.Time, vd *step.Verdict, reduced step.Reduced) {
 	n.learnStepTime(now, vd)
 	n.measure(now, vd)
 	g.learnCosts(vd)
-	n.reportCommit(now, vd, step.HeaderGradSum(reduced.Headers[g.rank]), validationBatch)
+	n.reportCommit(now, vd, step.HeaderGradSum(reduced.Headers[g.rank]))
 	n.reportEpoch(a.Kind)
 	n.planSave()
 	n.views.Finished(s.Next == step.Done)
@@ -449,7 +448,7 @@ func (n *Node) learnStepTime(now time.Time, vd *step.Verdict) {
 	computed := g.computeTime()
 	n.fed.Samples += vd.Count
 	n.fed.Seconds += (now.Sub(g.started) + g.committing).Seconds()
-	n.phases.Steps += step.UpdateSteps(n.task, g.attempt.Step)
+	n.phases.Steps += step.Steps(n.task, g.attempt)
 	n.phases.Input.Waited += min(g.input.Waited, computed)
 	n.phases.Input.Read += g.input.Read
 	n.phases.Update += g.updated.Sub(g.started)
@@ -462,14 +461,16 @@ func (n *Node) learnStepTime(now time.Time, vd *step.Verdict) {
 	n.health.stepTime += (took - n.health.stepTime) / 16
 }
 
-func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own, validationBatch uint64) {
+func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 	g, a, s := n.gen, n.gen.attempt, n.state
 	c := Committed{
 		Version: s.Transition, Kind: a.Kind, Step: s.Step, Steps: s.Step - a.Step, Generation: g.view.Generation, World: g.view.World(), Rank: g.rank,
 		Repeat: a.Retries, Samples: vd.Count, Took: now.Sub(g.started), Input: g.input, Digest: n.proof.sent.Watch,
 		Nonfinite: a.NonfiniteRetries, Doubted: a.FaultRetries, Applied: a.Kind == step.Update && !vd.Skip, Total: vd.GradSum, Own: own,
-		Epoch: step.EpochEnded(s, a.Kind), Virtual: a.Kind == step.Update && n.task.Job.Sync != nil,
-		ValidationBatch: validationBatch,
+		Epoch: step.EpochEnded(s, a.Kind), Virtual: a.Kind == step.Update && n.task.Job.HasVirtualWorkers(),
+	}
+	if a.Kind == step.Evaluate {
+		c.ValidationBatch = step.LastValidationBatch(n.task, a)
 	}
 	if g.ranges != nil {
 		c.Range = g.ranges[g.rank]

@@ -150,7 +150,7 @@ func (n *Node) rehearse(now time.Time, l *learner, t *transfer) error {
 		return fmt.Errorf("invalid standby state: the next operation is %q on %d nodes, expected an update", r.attempt.Kind, r.head.World)
 	}
 	if c := r.head.Claim; c != nil {
-		if c.Microbatch < 0 || c.Microbatch >= n.task.Plan.Microbatches(r.attempt.Step) {
+		if c.Microbatch < 0 || c.Microbatch >= step.CheckableMicrobatches(n.task, r.attempt) {
 			return fmt.Errorf("step %d has no microbatch %d", r.attempt.Step, c.Microbatch)
 		}
 		r.attempt.SpotChecks = []int{c.Microbatch}

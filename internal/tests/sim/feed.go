@@ -90,10 +90,10 @@ func (c *Cluster) noteCheckpoint(s *checkpoint.Snapshot) {
 // fedIDs returns the samples of a share of an attempt that consumes a batch. The judge has compared their sum with that
 // of the samples that were read.
 func (p *process) fedIDs(a *step.Attempt, r shard.Range) (ids []uint64) {
-	plan := shard.EvalPlan{N: a.Fed.Samples, Micro: p.task.Plan.Micro}
+	microbatches := step.FedMicrobatches(p.task, a)
 	for place := r.Lo; place < r.Hi; place++ {
-		lo, hi := plan.Range(a.Unit(place))
-		for i := lo; i < hi; i++ {
+		samples := microbatches[a.Unit(place)]
+		for i := samples.Lo; i < samples.Hi; i++ {
 			ids = append(ids, p.state().Feed.Samples+uint64(i))
 		}
 	}

@@ -22,14 +22,20 @@ const (
 
 // Fed describes a small job with a feed, and its batches.
 type Fed struct {
-	Training, Validation bool // as in job.Feed
-	Synchronized         bool // the model has exchanges
+	Training, Validation bool   // as in job.Feed
+	Synchronized         bool   // the model has exchanges
+	Pooled               int    // as in job.Batch
+	More                 string // further lines of the job file
 	Epochs               int
 	Seed                 uint64 // of the batches
 }
 
 // Text returns the job file. Its data is in the directory "example" beside it.
 func (f Fed) Text() string {
+	batch := "{global: 8, microbatch: 2}"
+	if f.Pooled > 0 {
+		batch = fmt.Sprintf("{global: 12, pooled: %d, rate_factor: 2, rate_warmup: 3}", f.Pooled)
+	}
 	return fmt.Sprintf(`
 name: fed
 definitions: keras
@@ -43,10 +49,10 @@ model:
 loss: sparse_categorical_crossentropy
 metrics: [accuracy]
 optimizer: {adam: {learning_rate: 0.05}}
-batch: {global: 8, microbatch: 2}
+batch: %[6]s
 epochs: %[5]d
 checkpoint: {every_steps: 25}
-`, fedClasses, f.Training, f.Validation, f.Synchronized, f.Epochs)
+%[7]s`, fedClasses, f.Training, f.Validation, f.Synchronized, f.Epochs, batch, f.More)
 }
 
 // Open stores the example in a directory, and returns the job and its dataset.

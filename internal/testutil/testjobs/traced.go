@@ -30,6 +30,7 @@ const (
 type Traced struct {
 	Coupled  bool // its steps have exchanges, with sums and gathers
 	Fed      bool // all batches come from a feed, and most of them bring their steps
+	Pooled   int  // as in job.Batch; a Coupled step then has two gradients, and one exchange
 	Features int  // of a sample; 0 means a few
 	Epochs   int
 	More     string // further lines of the job file
@@ -81,16 +82,20 @@ func (tr Traced) Write(dir string) (path string, err error) {
 	if tr.Fed {
 		validation, feed = "", "feed: {training: true, validation: true, largest_batch: 20}"
 	}
+	batch := fmt.Sprintf("{global: %d, microbatch: 3}", TracedBatch)
+	if tr.Pooled > 0 {
+		batch = fmt.Sprintf("{global: %d, pooled: %d}\ndefinitions: keras", TracedBatch, tr.Pooled)
+	}
 	text := fmt.Sprintf(`
 name: traced
 data: {arrays: {path: training, %s inputs: [{name: x}, {name: label}]}}
 %s
 program: {steps: %s, validation_batch: %d, learning_rate: 0.5}
 weights: {from: start.safetensors}
-batch: {global: %d, microbatch: 3}
+batch: %s
 epochs: %d
 checkpoint: {every_steps: 5}
-%s`, validation, feed, steps, TracedTestedBatch, TracedBatch, tr.Epochs, tr.More)
+%s`, validation, feed, steps, TracedTestedBatch, batch, tr.Epochs, tr.More)
 
 	x, labels := tr.Samples()
 	path, cut := filepath.Join(dir, "traced.yaml"), TracedSamples*tr.features()

@@ -67,8 +67,18 @@ func (tr Traced) Step(kind program.Kind, samples int, further ...program.Shape) 
 	state[countVariable] = b.plus(state[countVariable], float64(samples))
 	loss := b.Apply(program.Divide, state[totalVariable], b.Convert(state[countVariable], program.Float32))
 
+	var pooled []program.Value
 	if kind == program.Train {
-		gradient := b.times(b.product(x, errors, 0), 1/float64(samples*tr.features()))
+		gradient := b.times(b.product(x, errors, 0), 1/float64(samples*tr.features()*max(1, tr.Pooled)))
+		if tr.Pooled > 0 {
+			pooled = append(pooled, gradient)
+		}
+		if tr.Pooled > 0 && tr.Coupled { // as in a GAN, a second gradient is taken at the result of the first
+			ahead := b.Apply(program.Subtract, state[kernelVariable], b.times(gradient, 0.125))
+			errors = b.Apply(program.Subtract, b.product(x, ahead, 1), b.oneHot(labels))
+			gradient = b.times(b.product(x, errors, 0), 1/float64(samples*tr.features()*tr.Pooled))
+			pooled = append(pooled, gradient)
+		}
 		velocity := b.Apply(program.Add, b.times(state[velocityVariable], 0.5), gradient)
 		change := b.Apply(program.Multiply, velocity, b.Broadcast(state[rateVariable], b.Shape(velocity).Dims))
 		state[velocityVariable] = velocity
@@ -79,7 +89,7 @@ func (tr Traced) Step(kind program.Kind, samples int, further ...program.Shape) 
 	if err != nil {
 		panic("testjobs: " + err.Error())
 	}
-	return program.Step{Kind: kind, BatchSize: samples, Logs: []string{"loss", "largest"}, Function: f}
+	return program.Step{Kind: kind, BatchSize: samples, Logs: []string{"loss", "largest"}, Pooled: pooled, Function: f}
 }
 
 type stepBuilder struct{ programtest.Builder }

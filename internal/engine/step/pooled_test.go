@@ -1,0 +1,209 @@
+package step
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/programtest"
+	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+)
+
+// The variables of testjobs.Traced.
+const (
+	kernelAt, movingMeanAt, velocityAt, seedAt, totalAt, countAt = 0, 1, 2, 5, 6, 7
+)
+
+// pooledPass is wholeSteps.pass for a job that pools its batches. Each batch takes its own step from the same state, and
+// the results are combined by hand. That works because the optimizer is linear in the gradient.
+func (w *wholeSteps) pooledPass(kind program.Kind, first, end, batch int) (logs []float64) {
+	var total, count float64
+	for ; first < end; first += batch * w.tr.Pooled {
+		before := w.state
+		kernel, velocity := before[kernelAt].Float64s(), before[velocityAt].Float64s()
+		gradient, largest := make([]float64, len(kernel)), []float64{0, 0, 0}
+		var results [][]program.Tensor
+		for i := 0; i < w.tr.Pooled && first+i*batch < end; i++ {
+			seed := slices.Clone(program.Elements[uint64](before[seedAt]))
+			for k := range seed {
+				seed[k] += uint64(int32(i * 0x61c88647))
+			}
+			w.state = slices.Clip(slices.Clone(before))
+			w.state[seedAt] = program.TensorOf(before[seedAt].Shape, seed...)
+			for k, x := range w.pass(kind, first+i*batch, min(first+(i+1)*batch, end), batch)[1:] {
+				largest[k] += x
+			}
+			for k, x := range w.state[velocityAt].Float64s() {
+				gradient[k] += x - velocity[k]/2
+			}
+			total, count = total+w.state[totalAt].Float64s()[0], count+w.state[countAt].Float64s()[0]
+			results = append(results, w.state)
+		}
+		w.state, logs = results[0], []float64{total / count}
+		for _, sum := range largest {
+			logs = append(logs, sum/float64(len(results)))
+		}
+		if kind == program.Train {
+			for k := range kernel {
+				velocity[k] = velocity[k]/2 + gradient[k]
+				kernel[k] -= velocity[k] / 2
+			}
+			w.state[kernelAt] = program.TensorFrom(before[kernelAt].Shape, kernel...)
+			w.state[velocityAt] = program.TensorFrom(before[velocityAt].Shape, velocity...)
+		}
+	}
+	return logs
+}
+
+func TestAPooledProgramSumsTheGradientsOfWholeSteps(t *testing.T) {
+	t.Parallel()
+	for _, pooled := range []int{1, 2, 3, 5} { // an epoch has four batches, and the last has one sample
+		tr := testjobs.Traced{Pooled: pooled, Epochs: 2, More: "shuffle: none"}
+		built := must(openTraced(t, tr))(t)
+		fitted, whole := must(Fit(t.Context(), built, 1, nil))(t), newWholeSteps(t, tr)
+		if fitted.Steps != 8 || built.Exchanges() != 0 {
+			t.Errorf("%d batches: %d steps with %d exchanges, want 8 without any", pooled, fitted.Steps, built.Exchanges())
+		}
+		const samples, all = testjobs.TracedSamples, testjobs.TracedSamples + testjobs.TracedValidationSamples
+		for _, epoch := range fitted.History {
+			expectClose(t, "training", epoch.Train, whole.pooledPass(program.Train, 0, samples, testjobs.TracedBatch))
+			tested := whole.pooledPass(program.Test, samples, all, testjobs.TracedTestedBatch)
+			expectClose(t, "validation", epoch.Validation, tested)
+		}
+		weights := append(whole.state[kernelAt].Float64s(), whole.state[movingMeanAt].Float64s()...)
+		expectClose(t, fmt.Sprint("the weights with ", pooled), fitted.Params, weights)
+	}
+}
+
+// expectResumable trains a task, resumes each of its states on other threads, and returns the final one.
+func expectResumable(t *testing.T, task *Task, feed *batches.Block) *State {
+	t.Helper()
+	straight := fedSolo(t, task, task.Start(), feed, 1)
+	for !straight.Done() {
+		resumed := fedSolo(t, task, must(FromSnapshot(task, Snapshot(task, straight.state)))(t), feed, 3)
+		advance(t, straight)
+		advance(t, resumed)
+		if straight.Digest() != resumed.Digest() {
+			t.Fatalf("version %d differs after a resume", straight.Transition())
+		}
+	}
+	return straight.state
+}
+
+func TestPooledStepsResumeFromEachStateWithAnyThreads(t *testing.T) {
+	t.Parallel()
+	const quantized = "sync: {local_steps: 1}"
+	for name, tr := range map[string]testjobs.Traced{
+		"stored":              {},
+		"stored, quantized":   {More: quantized},
+		"two gradients":       {Coupled: true},
+		"two large gradients": {Coupled: true, Features: LargeExchange, More: quantized},
+		"fed":                 {Fed: true, Coupled: true},
+		"fed, quantized":      {Fed: true, More: quantized},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			tr.Pooled, tr.Epochs = 3, 3
+			task := must(openTraced(t, tr))(t)
+			if got := task.Exchanges() == 1; got != tr.Coupled {
+				t.Errorf("it has %d exchanges", task.Exchanges())
+			}
+			var feed *batches.Block
+			if tr.Fed {
+				all := must(tr.Batches())(t)
+				feed = must(batches.Decode(testjobs.Block(all, 0, len(all), 0), task.FeedLayout()))(t)
+			}
+			if s := expectResumable(t, task, feed); tr.Fed && s.Feed.Batches != feed.End {
+				t.Errorf("the run has consumed %d of %d batches", s.Feed.Batches, feed.End)
+			}
+		})
+	}
+	for _, more := range []string{"", quantized} {
+		task, feed := fedTask(t, testjobs.Fed{Training: true, Validation: true, Pooled: 3, Epochs: 4, More: more})
+		if s := expectResumable(t, task, feed); s.Feed.Batches != feed.End {
+			t.Errorf("layers with %q have consumed %d of %d batches", more, s.Feed.Batches, feed.End)
+		}
+	}
+}
+
+func TestSyncQuantizesThePooledGradientOfAProgram(t *testing.T) {
+	t.Parallel()
+	levels := func(more string) int {
+		task := must(openTraced(t, testjobs.Traced{Pooled: 2, Epochs: 1, Features: 20, More: more}))(t)
+		solo := must(NewRecomputer(task, nil, 1))(t)
+		defer solo.Close()
+		must(solo.Compute(t.Context()))(t)
+		return len(slices.Compact(slices.Sorted(slices.Values(solo.mean.Dense[:16+15]))))
+	}
+	if exact, quantized := levels(""), levels("sync: {local_steps: 1}"); exact < 25 || quantized > 17 {
+		t.Errorf("a block has %d distinct values, and %d if it is quantized", exact, quantized)
+	}
+}
+
+// withChange returns an edit that replaces the train steps by one with a gradient and the change of a variable.
+func withChange(variable int, change func(b *programtest.Builder, old, x program.Value) program.Value) func(*program.File) {
+	return func(file *program.File) {
+		for i, step := range file.Steps[:2] {
+			var b programtest.Builder
+			var state []program.Value
+			for _, shape := range step.Function.Inputs {
+				state = append(state, b.Input(shape))
+			}
+			x := state[len(file.State)]
+			mean := b.Apply(program.Divide, b.Reduce(program.Add, x, 0), b.Full(file.State[movingMeanAt].Shape, 8))
+			gradient := b.Broadcast(mean, file.State[kernelAt].Shape.Dims, 0)
+			state[kernelAt] = b.Apply(program.Subtract, state[kernelAt], gradient)
+			state[variable] = change(&b, state[variable], x)
+			f, err := b.Function(append(state[:len(file.State)], state[totalAt])...)
+			if err != nil {
+				panic(err)
+			}
+			step.Function, step.Logs, step.Pooled = f, []string{"loss"}, []program.Value{gradient}
+			file.Steps[i] = step
+		}
+	}
+}
+
+func TestEachVariableOfAPooledStepHasARuleOrIsRefused(t *testing.T) {
+	t.Parallel()
+	type builder = *programtest.Builder
+	firstRow := func(b builder, x program.Value) program.Value { return b.Reshape(b.Slice(x, 0, 0, 1), 5) }
+	x, _ := testjobs.Traced{}.Samples()
+	for name, c := range map[string]struct {
+		variable int
+		change   func(b builder, old, x program.Value) program.Value
+		want     float64 // the first element of the moving mean after one step of four batches
+		refusal  string
+	}{
+		"a counter counts batches": {variable: movingMeanAt, want: -4,
+			change: func(b builder, old, _ program.Value) program.Value {
+				return b.Apply(program.Subtract, old, b.Full(b.Shape(old), 1))
+			}},
+		"a moving mean is averaged": {variable: movingMeanAt, want: float64(x[0]+x[40]+x[80]+x[120]) / 8,
+			change: func(b builder, old, x program.Value) program.Value {
+				return b.Apply(program.Divide, b.Apply(program.Add, old, firstRow(b, x)), b.Full(b.Shape(old), 2))
+			}},
+		"a queue": {variable: movingMeanAt, refusal: "weight/0 cannot be pooled, because it keeps values of the batch",
+			change: func(b builder, old, x program.Value) program.Value {
+				return b.Concatenate(0, b.Slice(firstRow(b, x), 0, 0, 1), b.Slice(old, 0, 0, 4))
+			}},
+		"a maximum": {variable: totalAt, refusal: "metric/0 cannot be pooled, because it is a metric, but not a sum",
+			change: func(b builder, old, x program.Value) program.Value {
+				return b.Apply(program.Maximum, old, b.Reduce(program.Maximum, x, 0, 1))
+			}},
+	} {
+		tr := testjobs.Traced{Pooled: 4, Epochs: 1, More: "shuffle: none", Edit: withChange(c.variable, c.change)}
+		task, err := openTraced(t, tr)
+		if c.refusal != "" {
+			if err == nil || !strings.Contains(err.Error(), c.refusal) {
+				t.Errorf("%s: got %v, want %q", name, err, c.refusal)
+			}
+			continue
+		}
+		params := must(Fit(t.Context(), must(task, err)(t), 1, nil))(t).Params
+		expectClose(t, name, params[15:16], []float64{c.want})
+	}
+}

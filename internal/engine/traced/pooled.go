@@ -1,0 +1,46 @@
+package traced
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/divide"
+)
+
+// In a pooled job, a microbatch is a whole batch of a Step, and a state change takes several of them. Their steps may
+// differ in their shapes. Each batch then runs its own stages with its own Shared, and the step of the first one has
+// the update.
+
+// pooledPlan returns the plan of a step whose function f has been made by takingRows.
+func (p *Program) pooledPlan(described *program.Step, f *program.Function) (*divide.Plan, error) {
+	if described.Kind == program.Train && len(described.Pooled) == 0 {
+		return nil, errors.New("it gives no gradient to an optimizer, so its batches cannot be pooled")
+	}
+	pooling := divide.Pooling{Batches: p.config.Pooled}
+	for _, v := range p.variables {
+		pooling.State = append(pooling.State, v.Variable)
+	}
+	added := program.Value(len(f.Ops) - len(described.Function.Ops)) // before all other operations
+	for _, v := range described.Pooled {
+		pooling.Summed = append(pooling.Summed, v+added)
+	}
+	return divide.NewPooled(f, pooling, p.config.Numerics)
+}
+
+// CheckPoolsWith returns an error unless the batches of two steps send the same messages.
+func (s *Step) CheckPoolsWith(other *Step) error {
+	isSame := func(a, b divide.Transfer) bool {
+		return a.Name == b.Name && s.plan.Shared[a.Whole].Equal(other.plan.Shared[b.Whole])
+	}
+	areSame := func(a, b divide.Exchange) bool {
+		return slices.EqualFunc(a.Sums, b.Sums, isSame) && slices.EqualFunc(a.Gathers, b.Gathers, isSame)
+	}
+	if s == other ||
+		slices.EqualFunc(s.gradient, other.gradient, isSame) && slices.EqualFunc(s.messages(), other.messages(), areSame) {
+		return nil
+	}
+	const text = "it cannot be pooled with that for the tensors %v, which has other gradients, metrics or logs"
+	return s.failure(fmt.Errorf(text, other.Batch))
+}
