@@ -74,6 +74,12 @@ func (cmd *jobProbeCommand) plan(programPath string) error {
 	if err != nil {
 		return err
 	}
+	if cmd.cluster.Machines > 1 {
+		if err := traced.CheckPooled(file, cmd.cluster.Machines); err != nil {
+			return exit(codeUsage, err)
+		}
+		file.Steps = file.Steps[:1]
+	}
 	step, err := traced.Divided(file)
 	if err != nil {
 		return exit(codeUsage, err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/divide"
 )
@@ -27,6 +28,21 @@ func (p *Program) pooledPlan(described *program.Step, f *program.Function) (*div
 		pooling.Summed = append(pooling.Summed, v+added)
 	}
 	return divide.NewPooled(f, pooling, p.config.Numerics)
+}
+
+// CheckPooled returns an error unless the steps of a file can pool some batches. The first is that of a full training
+// batch.
+func CheckPooled(file *program.File, batches int) error {
+	if len(file.Steps) == 0 {
+		return errors.New("the program has no steps")
+	}
+	size := file.Steps[0].BatchSize
+	c := Config{Batch: size, Microbatch: size, Pooled: batches, Numerics: numerics.Newest, isProbe: true}
+	for _, step := range file.Steps {
+		c.LargestTest = max(c.LargestTest, step.BatchSize)
+	}
+	_, err := newDivided(file, c)
+	return err
 }
 
 // CheckPoolsWith returns an error unless the batches of two steps send the same messages.
