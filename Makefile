@@ -369,7 +369,7 @@ KERAS_END_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data 
 .PHONY: keras
 keras: build bin/.keras/installed sklearn keras-ends keras-hub ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
 	KERAS_BACKEND=jax $(PYTEST) python/tests --ignore python/tests/test_sklearn.py $(PYTESTFLAGS)
-	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_{capture_tensorflow,losses,tensorflow,ties,traced_programs}.py \
+	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_{capture_tensorflow,losses,tensorflow,pooling,ties,traced_programs}.py \
 		python/tests/test_check{,_table,_tensorflow}.py python/tests/test_{,upgrade_}batches.py \
 		python/tests/test_table.py::test_preprocessing python/tests/test_tracing.py::test_a_step_in_tensorflow
 

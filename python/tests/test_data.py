@@ -66,13 +66,11 @@ def test_the_order_of_a_shuffled_dataset_does_not_change_the_model(tmp_path):
     assert sorted(stored.tolist()) == sorted(np.hstack([x, y]).tolist())
 
 
-@pytest.mark.filterwarnings("error::dlnode.keras.DifferenceWarning")
-def test_only_machines_mixes_the_batches_of_a_dataset_and_says_so(capsys):
+def test_machines_keeps_the_batches_of_a_dataset(tmp_path):
     model, x, y = regression()
-    fit(model, slices((x, y)).shuffle(40).batch(6, drop_remainder=True), machines=2)
-    said = capsys.readouterr().err
-    assert "36 of 40" in said
-    assert "drops a remainder" in said
+    fit(model, slices((x, y)).shuffle(12).batch(6, drop_remainder=True), machines=2, dir=tmp_path)
+    assert field(tmp_path, "feed")["training"]
+    assert flat([model.optimizer.iterations]) == 6
 
 
 def classifier(*first, size=(6, 8)):
@@ -101,12 +99,10 @@ def test_the_augmentation_of_a_generator_becomes_the_job(flow, tmp_path):
     wanted = {"horizontal_flip": True, "height_shift_range": 2 / 6, "fill_mode": "nearest"}
     assert field(tmp_path, "augment") == wanted
     assert np.array_equal(np.load(tmp_path / "data-1/training/x1.npy")[:5], flow()[0][0])
-    with pytest.raises(TranslationError, match="is random"):  # these are fed, which `machines` rules out
-        fit(classifier(), flow(preprocessing_function=lambda x: x * np.random.rand() / 255), machines=2)
-    with pytest.raises(TranslationError, match="all pixels"):
-        fit(classifier(), flow(preprocessing_function=np.sqrt, vertical_flip=True), machines=2)
-    with pytest.raises(TranslationError, match="it augments its images"):
-        fit(classifier(), images, validation_data=images, machines=2)
+    fed = {"random": lambda x: x * np.random.rand() / 255, "of all pixels": np.sqrt}
+    for name, function in fed.items():
+        fit(classifier(), flow(preprocessing_function=function, vertical_flip=True), machines=2, dir=tmp_path / name)
+        assert field(tmp_path / name, "feed")["training"]
 
 
 def test_the_job_rotates_only_square_images_of_a_generator(flow, tmp_path):

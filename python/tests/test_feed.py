@@ -293,7 +293,6 @@ def test_an_invalid_batch_is_named_and_does_not_keep_the_run_from_resuming(
     assert json.loads((tmp_path / "fit-1" / "fit.json").read_text())["result"]
 
 
-@pytest.mark.traced
 def test_machines_follows_a_dataset_that_its_hook_changes() -> None:
     class Growing(Plain):
         level = 1
@@ -301,12 +300,12 @@ def test_machines_follows_a_dataset_that_its_hook_changes() -> None:
         def on_epoch_end(self) -> None:
             self.level += 1
 
-    def program() -> Any:
-        model, x, y = regression()
+    def losses(train: Callable[..., Any], **options: Any) -> Any:
+        model, x, y = regression(keras.optimizers.SGD(0.0))  # so that pooling changes no loss
         data: Any = Growing(lambda i: (x[i::4], data.level * y[i::4]))
-        return model, {"x": data}
+        return train(model, data, epochs=2, verbose=0, **options).history["loss"]
 
-    assert_same_training(program, machines=2)
+    np.testing.assert_allclose(losses(fit, machines=2), losses(keras.Model.fit), rtol=1e-5)
 
 
 def test_the_advice_names_the_source_or_the_link() -> None:

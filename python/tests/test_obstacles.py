@@ -180,22 +180,11 @@ def test_a_mask_as_an_argument():
     assert_names(parts_of(model, **arguments), "the argument mask")
 
 
-def endless(x, y):
-    while True:
-        yield x, y
-
-
-def dataset(x, y):
-    return tf.data.Dataset.from_tensor_slices((x, y)).batch(4)
-
-
 def late_negative_weight(x, y):
     return {"x": np.tile(x, (9, 1)), "y": np.tile(y, 9), "sample_weight": np.r_[np.ones(71), -1]}
 
 
 SOURCES = {
-    "it is a generator": lambda x, y: {"x": endless(x, y), "steps_per_epoch": 2, "machines": 2},
-    "it is endless": lambda x, y: {"x": dataset(x, y).repeat(), "steps_per_epoch": 2, "machines": 2},
     "without targets": lambda x, y: {"x": x},
     "strings": lambda x, y: {"x": x, "y": y.astype(str)},
     "set is not supported": lambda x, y: {"x": {1, 2}},

@@ -35,9 +35,9 @@ def test_machines_says_what_it_changes(capsys):
     model = regression()[0]
     fit(model, floats(6400, 3), floats(6400), machines=8)
     said = capsys.readouterr().err
-    assert "256 samples instead of 32" in said
-    assert "too short to gain" in said
-    assert flat([model.optimizer.iterations]) == 25
+    assert "pools the gradients of 8 batches of 32 samples" in said
+    assert "2.83 times the program's" in said
+    assert flat([model.optimizer.iterations]) == 200
 
 
 def test_the_seed_derives_from_that_of_keras_and_the_step():

@@ -17,8 +17,8 @@ const (
 	kernelAt, movingMeanAt, velocityAt, seedAt, totalAt, countAt = 0, 1, 2, 5, 6, 7
 )
 
-// pooledPass is wholeSteps.pass for a job that pools its batches. Each batch takes its own step from the same state, and
-// the results are combined by hand. That works because the optimizer is linear in the gradient.
+// pooledPass is wholeSteps.pass for a job that pools its batches. Each batch takes its own step from the same state,
+// and the results are combined by hand. That works because the optimizer is linear in the gradient.
 func (w *wholeSteps) pooledPass(kind program.Kind, first, end, batch int) (logs []float64) {
 	var total, count float64
 	for ; first < end; first += batch * w.tr.Pooled {
@@ -65,7 +65,7 @@ func TestAPooledProgramSumsTheGradientsOfWholeSteps(t *testing.T) {
 		built := must(openTraced(t, tr))(t)
 		fitted, whole := must(Fit(t.Context(), built, 1, nil))(t), newWholeSteps(t, tr)
 		if fitted.Steps != 8 || built.Exchanges() != 0 {
-			t.Errorf("%d batches: %d steps with %d exchanges, want 8 without any", pooled, fitted.Steps, built.Exchanges())
+			t.Errorf("%d batches: %d steps and %d exchanges, want 8 and 0", pooled, fitted.Steps, built.Exchanges())
 		}
 		const samples, all = testjobs.TracedSamples, testjobs.TracedSamples + testjobs.TracedValidationSamples
 		for _, epoch := range fitted.History {
@@ -143,8 +143,11 @@ func TestSyncQuantizesThePooledGradientOfAProgram(t *testing.T) {
 	}
 }
 
+// A change computes the next value of a variable from the features of a batch.
+type change func(b *programtest.Builder, old, x program.Value) program.Value
+
 // withChange returns an edit that replaces the train steps by one with a gradient and the change of a variable.
-func withChange(variable int, change func(b *programtest.Builder, old, x program.Value) program.Value) func(*program.File) {
+func withChange(variable int, change change) func(*program.File) {
 	return func(file *program.File) {
 		for i, step := range file.Steps[:2] {
 			var b programtest.Builder
@@ -174,7 +177,7 @@ func TestEachVariableOfAPooledStepHasARuleOrIsRefused(t *testing.T) {
 	x, _ := testjobs.Traced{}.Samples()
 	for name, c := range map[string]struct {
 		variable int
-		change   func(b builder, old, x program.Value) program.Value
+		change   change
 		want     float64 // the first element of the moving mean after one step of four batches
 		refusal  string
 	}{

@@ -279,17 +279,17 @@ func TestUnsuitableProgramsAreRefusedBeforeTraining(t *testing.T) {
 		file.Steps[2].Logs = nil
 	}
 	for want, tr := range map[string]testjobs.Traced{
-		"no train step for a batch of 8":                               {Edit: without(0)},
-		"no train step for a batch of 1":                               {Edit: without(1)},
-		"no test step for a batch of 3":                                {Edit: without(3)},
-		"samples of 7 values, but those":                               {Edit: wider},
-		"cannot be interrupted":                                        {Edit: endless},
-		"format version is 9":                                          {Edit: func(file *program.File) { file.Version = 9 }},
-		"has no tensor model/other":                                    {Edit: func(file *program.File) { file.State[0].Name = "other" }},
-		"stored under the name":                                        {Edit: func(file *program.File) { file.State[1].Name = "trainable_0" }},
-		`has no log "val_accuracy" (want`:                              {More: "early_stopping: {monitor: val_accuracy}"},
-		"virtual workers compute a traced step only with batch.pooled": {More: "sync: {virtual_workers: 2}"},
-		"loss: the job's program is the w":                             {More: "loss: mse"},
+		"no train step for a batch of 8":   {Edit: without(0)},
+		"no train step for a batch of 1":   {Edit: without(1)},
+		"no test step for a batch of 3":    {Edit: without(3)},
+		"samples of 7 values, but those":   {Edit: wider},
+		"cannot be interrupted":            {Edit: endless},
+		"format version is 9":              {Edit: func(file *program.File) { file.Version = 9 }},
+		"has no tensor model/other":        {Edit: func(file *program.File) { file.State[0].Name = "other" }},
+		"stored under the name":            {Edit: func(file *program.File) { file.State[1].Name = "trainable_0" }},
+		`has no log "val_accuracy" (want`:  {More: "early_stopping: {monitor: val_accuracy}"},
+		"only with batch.pooled":           {More: "sync: {virtual_workers: 2}"},
+		"loss: the job's program is the w": {More: "loss: mse"},
 	} {
 		tr.Epochs = 1
 		if _, err := openTraced(t, tr); err == nil || !strings.Contains(err.Error(), want) {

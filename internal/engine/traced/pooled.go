@@ -53,8 +53,11 @@ func (s *Step) CheckPoolsWith(other *Step) error {
 	areSame := func(a, b divide.Exchange) bool {
 		return slices.EqualFunc(a.Sums, b.Sums, isSame) && slices.EqualFunc(a.Gathers, b.Gathers, isSame)
 	}
-	if s == other ||
-		slices.EqualFunc(s.gradient, other.gradient, isSame) && slices.EqualFunc(s.messages(), other.messages(), areSame) {
+	if s == other {
+		return nil
+	}
+	hasSameGradient := slices.EqualFunc(s.gradient, other.gradient, isSame)
+	if hasSameGradient && slices.EqualFunc(s.messages(), other.messages(), areSame) {
 		return nil
 	}
 	const text = "it cannot be pooled with that for the tensors %v, which has other gradients, metrics or logs"

@@ -53,7 +53,7 @@ type Record struct {
 	World        int             `json:"world,omitempty"`
 	Transition   uint64          `json:"transition"` // state version after the change
 	Step         uint64          `json:"step"`
-	Round        uint64          `json:"round,omitempty"` // with virtual workers, the steps of the update, up to Step; else 0
+	Round        uint64          `json:"round,omitempty"` // with virtual workers, its steps, up to Step; else 0
 	Lo           int             `json:"lo"`              // the node computed microbatches [Lo, Hi); with Round, virtual workers
 	Hi           int             `json:"hi"`
 	Units        []int           `json:"units,omitempty"`     // the units that this node computed, if they are not a range; Hi-Lo is still their number

@@ -60,6 +60,7 @@ class Feed:
     example: dict[str, Any]  # the arrays of any batch
     allows_nonfinite: bool
     state_bytes: int  # that a checkpoint writes
+    pooled: int = 1  # the most batches of an update, which cannot begin before it has all of them
 
 
 class Feeder:
@@ -110,11 +111,16 @@ class Feeder:
     def has_lacked_space(self) -> bool:
         return bool(self.writer and self.writer.disk.has_been_full)
 
+    @property
+    def _unpooled(self) -> int:
+        """The number of written batches whose update or evaluation still lacks others."""
+        return self.written.in_epoch % self.feed.pooled
+
     def advance(self) -> bool:
         """Read the next batch, if that is allowed now. Report whether it was."""
         assert self.writer, "the feed is open"
         began, programs = time.monotonic(), len(self.programs)
-        is_full = self.writer.is_full(self.needed_batch)
+        is_full = self.writer.is_full(self.needed_batch) and not self._unpooled
         self.has_been_full |= is_full
         has_read = not is_full and next(self.items, False)
         if len(self.programs) > programs:
@@ -127,12 +133,13 @@ class Feeder:
 
     def allow_steps_after(self, shown: int) -> None:
         """Keep the feed close to the batches that callbacks have seen, so that little is read after their stop."""
-        self.last_step = max(self.last_step or 0, shown + _LEAD_STEPS)
+        self.last_step = max(self.last_step or 0, shown + max(_LEAD_STEPS, 2 * self.feed.pooled))
 
     def has_run_dry(self, steps: int, epochs: int) -> bool:
         """Report whether the data has ended or failed, and so many steps and whole epochs are all that it had."""
         has_ended = bool(self.error or self.is_exhausted)
-        return has_ended and steps >= self.written.steps and epochs >= self.written.epoch - 1
+        trainable = self.written.steps - (0 if self.written.is_validating else self._unpooled)
+        return has_ended and steps >= trainable and epochs >= self.written.epoch - 1
 
     def skip(self, epochs: int) -> None:
         """Bring the sources past the epochs of a run that an earlier process has finished."""

@@ -9,7 +9,7 @@ import json
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from dlnode._graph._functions import Function, Op, Value
+from dlnode._graph._functions import POOL, Function, Op, Value
 from dlnode._graph._state import Entry
 from dlnode._json import Json
 
@@ -39,7 +39,10 @@ def _variable(entry: Entry) -> Json:
 def _step(step: FileStep) -> Json:
     fields = {"kind": step.kind, "batch_size": step.batch_size, "logs": step.logs}
     assertions = [_printable(message, number) for number, message in enumerate(step.assertions)]
-    return fields | _without_zeros({"assertions": assertions}) | {"function": _function(step.function)}
+    numbers = _numbers(step.function)
+    pooled = [numbers[op.results[0]] for op in step.function.ops if op.code == POOL]
+    optional = _without_zeros({"assertions": assertions, "pooled": pooled})
+    return fields | optional | {"function": _function(step.function)}
 
 
 def _printable(message: str, number: int) -> str:
@@ -50,9 +53,13 @@ def _printable(message: str, number: int) -> str:
     return f"{printable.encode()[:_LONGEST_MESSAGE].decode(errors='ignore')} ({number})"
 
 
-def _function(function: Function) -> Json:
+def _numbers(function: Function) -> dict[Value, int]:
     values = itertools.chain(function.inputs, *(op.results for op in function.ops))
-    numbers = {value: number for number, value in enumerate(values)}
+    return {value: number for number, value in enumerate(values)}
+
+
+def _function(function: Function) -> Json:
+    numbers = _numbers(function)
     return {
         "inputs": list(map(_shape, function.inputs)),
         "ops": [_op(op, numbers) for op in function.ops],
@@ -61,7 +68,8 @@ def _function(function: Function) -> Json:
 
 
 def _op(op: Op, numbers: dict[Value, int]) -> Json:
-    fields = {"op": op.code, "args": [numbers[arg] for arg in op.args], "results": list(map(_shape, op.results))}
+    code = "reshape" if op.code == POOL else op.code  # a copy, which the step lists
+    fields = {"op": code, "args": [numbers[arg] for arg in op.args], "results": list(map(_shape, op.results))}
     fields |= {"origin": op.origin, **op.attributes, "bodies": list(map(_function, op.bodies))}
     if op.code == "constant":
         array = op.attributes["data"]

@@ -13,6 +13,11 @@ import numpy as np
 TYPES = {name: name for name in "bool int8 int32 int64 uint8 uint32 uint64 float32 float64".split()}
 TYPES |= {"float16": "float32", "bfloat16": "float32", "int16": "int32", "uint16": "uint32"}
 
+# An operation POOL marks a gradient: in a job that pools batches, its result is the sum of its operand over them. A
+# front end creates it by an optimization barrier in this name scope.
+POOL = "pool"
+POOL_SCOPE = "dlnode_pooled"
+
 UNSUPPORTED = "unsupported"  # the code of an operation that the format lacks; its attribute `reason` says why
 
 _PREDICATES = {"equal", "not_equal", "less", "less_equal", "greater", "greater_equal", "is_finite"}

@@ -24,8 +24,8 @@ class Options:
         flags: Further flags of `dlnode train`, or with `nodes` of `dlnode launch`. Give files as `pathlib.Path`.
         dir: A directory that keeps the runs. The same call resumes its unfinished run, or takes its finished one.
         same_data: Whether to resume a run in `dir` even if dlnode cannot recognize the fed data as that of the run.
-        machines: The number of machines for which the batch size and `sync` are planned. This changes the model.
-            A traced step keeps its batch, and is divided into that many microbatches.
+        machines: The number of machines that each take whole batches, whose gradients an update pools. This changes
+            the model: the learning rate is scaled, and the gradients are quantized if the link demands that.
         link: The speed of the network between those machines, such as "10Gbit". The default is 1 Gbit/s.
         microbatch: The number of samples in a node's unit of work. This changes the rounding of the gradient, and the
             samples over which batch normalization computes its statistics, unless it has `synchronized=True`.
@@ -46,7 +46,7 @@ class Options:
         self.placement = Placement(self.nodes, self.hosts, self.kubernetes, self.image, self.flags)
         require_positive(machines=self.machines, microbatch=self.microbatch)
         if self.microbatch and self.machines > 1:
-            raise ValueError("microbatch cannot be combined with machines, which plans it")
+            raise ValueError("microbatch cannot be combined with machines, which gives each machine whole batches")
         if self.link and self.machines == 1:
             raise ValueError("link needs machines with a number above 1")
 

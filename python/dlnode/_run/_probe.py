@@ -22,9 +22,12 @@ class Stepped(NamedTuple):
     logs: Arrays
 
 
-def plan_step(directory: Path, file: bytes, machines: int) -> Json:
-    """Return the plan for the batch of a program with one train step, as `dlnode job plan` does. No step is run."""
-    return _probe(directory, file, f"--machines={machines}")
+def plan_step(directory: Path, file: bytes, *flags: str) -> Json:
+    """Return the plan for the batch of a program's train step, as `dlnode job plan` does. No step is run.
+
+    With the flag --machines, further steps may follow that one, and all are checked.
+    """
+    return _probe(directory, file, *flags)
 
 
 def run_step(directory: Path, file: bytes, entries: Sequence[Entry], state: Arrays, batch: Sequence[Any]) -> Stepped:

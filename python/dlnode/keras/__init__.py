@@ -23,6 +23,7 @@ calls the other modules in this order:
 All of them may use these:
 
     _optimizer, _schedules    the learning rate and the step of an optimizer; its future rates
+    _pooling                  what machines= changes in a program
     _variables                Keras' variables as the tensors of a file
     _objects                  the names, replaced methods and arguments of Keras' objects
     _attributes               the Python state that an eager step may read or change

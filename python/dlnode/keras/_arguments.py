@@ -24,7 +24,7 @@ class Epochs:
     # These are known once the data is stored and the job is planned.
     samples: int = 0
     batch_size: int = 0
-    program_batch_size: int = 0  # which `machines` may have raised
+    program_batch_size: int = 0  # which `machines` has raised in the runs of earlier releases
 
     is_fed: bool = False  # whether the feed ends the epochs; the number of samples is then unknown
 
@@ -112,3 +112,11 @@ class Sizing:
     machines: int
     link: str | None
     microbatch: int | None
+
+    @property
+    def link_flag(self) -> str:
+        return f"--link={self.link or '1Gbit'}"
+
+    def enlarges_batch(self, request: Request) -> bool:
+        """Report whether `machines` has the meaning of an earlier release, whose stored run a fit may resume."""
+        return self.machines > 1 and request.training.reading.is_inexact

@@ -53,13 +53,13 @@ def choose(
                 t, obstacle = _translated(request, sizing, workspace, found)
             if t:
                 try:
-                    return Choice(t, _opening.store_all(t, workspace()), "")
+                    return Choice(t, _opening.store_all(t, workspace(), sizing), "")
                 except TranslationError as error:  # later samples may have what the table lacks
                     if not can_trace():
                         raise
                     obstacle = error.parts[0]
-            t = _traced(request, sizing, workspace)
-            return Choice(t, _opening.store_all(t, workspace()), obstacle)
+            t = _traced(request, workspace)
+            return Choice(t, _opening.store_all(t, workspace(), sizing), obstacle)
         except NeedsFeed as need:  # each of the two sources raises it at most once
             _opening.feed_instead(request.data[need.is_validation], need.reason)
 
@@ -97,7 +97,7 @@ def _translated(
         general.parts += of_table.parts + (why_no_tracing() if of_table.parts else [])
     _raise(request, general)
     if t and not of_table:
-        _check(t, sizing, workspace(), of_table)
+        _check(t, workspace(), of_table)
     if of_table and can_trace():
         return None, of_table.parts[0] if of_table.parts else _as_obstacle(request, of_table.errors[0])
     _raise(request, of_table)
@@ -111,7 +111,7 @@ def _as_obstacle(request: Request, error: Exception) -> str:
     return f"{describe(request.model)}, whose translation ended with {type(error).__name__}: {first_sentence(error)}"
 
 
-def _traced(request: Request, sizing: Sizing, workspace: Callable[[], Workspace]) -> Converted:
+def _traced(request: Request, workspace: Callable[[], Workspace]) -> Converted:
     """Return the checked steps of the model."""
     refusals = Refusals()
     _opening.open_by_default(request, refusals)  # a traced step is never planned anew, and has no runs of version 1
@@ -121,26 +121,26 @@ def _traced(request: Request, sizing: Sizing, workspace: Callable[[], Workspace]
     with refusals.about(""), _without_collections():
         t = Tracing(request, request.training.source)
     if not refusals:
-        _check(t, sizing, workspace(), refusals)
+        _check(t, workspace(), refusals)
     _raise(request, refusals)
     return t
 
 
-def _check(t: Converted, sizing: Sizing, workspace: Workspace, refusals: Refusals) -> None:
+def _check(t: Converted, workspace: Workspace, refusals: Refusals) -> None:
     with refusals.about(""):
         try:
-            check(t, sizing, workspace)
+            check(t, workspace)
         except Disagreement as error:
             if can_trace():
                 warn(f"please report a bug in dlnode, which traces the step instead: {error.parts[0]}", RuntimeWarning)
             raise
 
 
-def check(t: Converted, sizing: Sizing, workspace: Workspace) -> None:
+def check(t: Converted, workspace: Workspace) -> None:
     directory = workspace.scratch / "check"
     shutil.rmtree(directory, ignore_errors=True)  # it exists after an earlier conversion
     with _without_collections():
-        t.check(directory, sizing.machines)
+        t.check(directory)
 
 
 def _divide_work(request: Request) -> None:
@@ -158,12 +158,12 @@ def _divide_work(request: Request) -> None:
 
 
 def _refuse_feeds(request: Request, sizing: Sizing, refusals: Refusals) -> None:
-    """Refuse fed data if the job has to be planned anew, as that of a traced step never is."""
+    """Refuse fed data if the job gets new batches, as only a translated one of an earlier release does."""
     for data in request.data:
         if data.source and data.source.fed:
             with refusals.about(data.name):
                 cause = f"it cannot be stored, because {data.source.fed.reason}"
-                require(sizing.machines == 1, f"machines= plans new batches for stored data, but {cause}")
+                require(not sizing.enlarges_batch(request), f"machines= plans new batches for stored data, but {cause}")
 
 
 def _raise(request: Request, refusals: Refusals) -> None:

@@ -21,6 +21,7 @@ from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._source import Source
+from dlnode.keras._pooling import Pooling
 from dlnode.keras._variables import Tensor
 from dlnode.keras._versions import Rules
 
@@ -50,6 +51,7 @@ class Converted(abc.ABC):
         self.fields: Json = {}
         self.origins: dict[str, str] = {}  # for each layer of the job, the part of the Keras model that it translates
         self.has_short_batch = False  # known once the data is stored
+        self.pooling: Pooling | None = None  # likewise
         self.has_rounds = False  # whether the plan has local steps
         self._epoch_rates: dict[int, list[float]] = {}  # by the optimizer's first step
 
@@ -65,7 +67,7 @@ class Converted(abc.ABC):
     # The comparison with Keras
 
     @abc.abstractmethod
-    def check(self, directory: Path, machines: int) -> None:
+    def check(self, directory: Path) -> None:
         """Compare dlnode with Keras on the first batch, in a new directory. Raise TranslationError if they differ."""
 
     @abc.abstractmethod
@@ -150,6 +152,16 @@ class Converted(abc.ABC):
     @abc.abstractmethod
     def plan(self, job: Json, sizing: Sizing, directory: Path) -> Json:
         """Return how a job's batch is divided, as `dlnode job plan` does. `directory` has that of the check."""
+
+    def pool(self, machines: int) -> None:
+        """Give each of some machines whole batches, as far as an epoch is known to have so many."""
+        epochs = self.epochs
+        batches = min(machines, epochs.steps or machines, machines if epochs.is_fed else epochs.batches)
+        self.pooling = Pooling(batches) if batches > 1 else None
+
+    @property
+    def pooled_batches(self) -> int:
+        return self.pooling.batches if self.pooling else 1
 
     def expect_sizes(self, training: set[int], validation: set[int]) -> None:  # noqa: B027
         """Learn the sizes that the batches are known to have."""

@@ -64,7 +64,7 @@ class Fit:
             may_resume_stored = has_runs_of_version(directory, 1)  # that version stored all data
             for data in self.request.data:
                 data.reading.is_inexact = has_runs_with_inexact_batches(directory)
-            _opening.open_all(self.request, may_resume_stored or self.sizing.machines > 1, refusals)
+            _opening.open_all(self.request, may_resume_stored or self.sizing.enlarges_batch(self.request), refusals)
             stack.enter_context(_strategy.on_one_device(self.request, refusals))
             workspace = functools.cache(lambda: stack.enter_context(Workspace(directory)))
             self.choice = choose(self.request, self.sizing, workspace, refusals)
@@ -107,7 +107,7 @@ class Fit:
         newest = jobs.plan(choice.t)
         resumed = jobs.resume(newest)
         reading = self.request.training.reading
-        if not resumed and (reading.is_inexact or reading.prefers_storing and self.sizing.machines == 1):
+        if not resumed and (reading.is_inexact or reading.prefers_storing):
             self._choose_again(workspace)
             return self._train_run(workspace)
         if self.is_first:
@@ -117,7 +117,7 @@ class Fit:
             return changes
         planned, run = resumed or (newest, jobs.begin(newest))
         if planned is not newest:  # its layers may have other names
-            check(planned.t, self.sizing, workspace)
+            check(planned.t, workspace)
         _legend.write(run.path, planned.t, planned.job)
         if self.is_first:
             announce(choice, newest.plan, run, self.placement, self.sizing, self.verbose)
@@ -133,8 +133,7 @@ class Fit:
         """Open the data as for a new run, after the run of an earlier release has proved to be that of another fit."""
         request, refusals = self.request, Refusals()
         _opening.open_exactly(request, refusals)
-        if self.sizing.machines == 1:
-            _opening.open_by_default(request, refusals)
+        _opening.open_by_default(request, refusals)
         request.epochs.steps = request.training.reading.steps
         self.choice = choose(request, self.sizing, lambda: workspace, refusals)
         self.identity.note_start()
@@ -184,7 +183,8 @@ class Fit:
                 continue
             # What has changed once may change in each epoch, which a feed follows without another run.
             may_recur = data.name in changes or _changes.RATE in changes and data is request.training
-            if may_recur and not data.source.augment and (self.sizing.machines == 1 or self.choice.is_traced):
+            may_feed = self.choice.is_traced or not self.sizing.enlarges_batch(request)
+            if may_recur and may_feed and not data.source.augment:
                 _opening.feed_instead(data, "a callback changes it or the learning rate")
             else:
                 data.source = open_source(data.given, data.reading)

@@ -6,7 +6,7 @@ import collections
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from dlnode._graph._functions import TYPES, UNSUPPORTED, Builder, Function, Op, Unsupported, Value
+from dlnode._graph._functions import POOL, POOL_SCOPE, TYPES, UNSUPPORTED, Builder, Function, Op, Unsupported, Value
 from dlnode._graph._prune import pruned
 from dlnode._graph._random import Generator, inner_place, next_place
 from dlnode._graph.hlo import _complex, _dynamic, _rules, _special
@@ -91,6 +91,8 @@ class _Scope:
             return operands[0][hlo.tuple_index()]
         if hlo.opcode == "call":
             return self.inline(hlo.called[0], operands)
+        if hlo.opcode == "opt-barrier" and POOL_SCOPE in hlo.scope:
+            return _map(lambda term: self.b.op(POOL, [term], term.dtype, term.shape), operands[0])
         if hlo.opcode in _IDENTITIES:
             return operands[0]
         try:

@@ -1,6 +1,7 @@
 """Calls the hooks for batches. They get the logs of each batch in order, but after the nodes have passed its step.
 
 A hook that only takes the logs costs the nodes nothing. Once one uses a variable, the model gets the state of its step.
+Pooled batches are shown as with `steps_per_execution`: the first one begins, and the last one ends.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ class BatchLogs:
         self.t, self.first_step, self.load = t, first_step, load  # first_step is the optimizer's at the start
         self.hooks, self.model, self.numbers, self.say = hooks, t.model, t.epochs.numbers, say
         self.callbacks = t.callbacks.for_batches
+        self.period = 1 if t.pooling else t.model.steps_per_execution  # the batches for which hooks are called once
         self.queue: collections.deque[Json] = collections.deque()
         self.newest = 0  # the state version of the last log that was added
         self.shown: tuple[int, int] | None = None  # the epoch and the number of the last training batch that was shown
@@ -50,7 +52,7 @@ class BatchLogs:
         The first batch of an epoch is always needed, since a stop in `on_epoch_begin` takes effect after it.
         """
         for log in logs:
-            is_first = log["batch"] < self.model.steps_per_execution and not log.get("validation")
+            is_first = self._first_batch(log) < self.period and not log.get("validation")
             if (self.callbacks or is_first) and log["transition"] > self.newest:
                 self.newest = log["transition"]
                 self.queue.append(log)
@@ -70,11 +72,11 @@ class BatchLogs:
                     continue
                 if log.get("validation"):
                     break
-                step = before + log["batch"] + 1
-                if self.hooks.open_batch != (self.numbers[epoch - 1], log["batch"]):
-                    self.hooks.open_batch = self.numbers[epoch - 1], log["batch"]
-                    self._note(epoch, log["batch"])
-                    self._move_to(self.step if self.t.has_rounds else step - 1)
+                step, first = before + log["batch"] + 1, self._first_batch(log)
+                self._note(epoch, log)
+                if self.hooks.open_batch != (self.numbers[epoch - 1], first):
+                    self.hooks.open_batch = self.numbers[epoch - 1], first
+                    self._move_to(self.step if self.t.has_rounds else before + first)
                     self._begin(log, "train")
                 if log.get("last"):
                     self.step = step
@@ -141,13 +143,17 @@ class BatchLogs:
         names, what = " or ".join(map(describe, self.callbacks)), " and ".join(sorted(changes))
         return RuntimeError(f"the callback {names} has changed {what} for a batch, but {REMEDY}")
 
+    def _first_batch(self, log: Json) -> int:
+        """Return the first of the batches that were pooled with that of a log."""
+        return int(log["batch"] - log["batch"] % self.t.pooled_batches)
+
     def _begin(self, log: Json, phase: str) -> None:
-        if log["batch"] % self.model.steps_per_execution == 0:
-            self._call(f"on_{phase}_batch_begin", log["batch"], None)
+        if log["batch"] % self.period == 0:
+            self._call(f"on_{phase}_batch_begin", self._first_batch(log), None)
 
     def _end(self, log: Json, phase: str) -> bool:
         """Report whether Keras calls the hooks for the end of this batch."""
-        if (log["batch"] + 1) % self.model.steps_per_execution and not log.get("last"):
+        if (log["batch"] + 1) % self.period and not log.get("last"):
             return False
         logs = self._logs(log, phase)
         self.t.show_in_metrics(logs)
@@ -163,8 +169,9 @@ class BatchLogs:
             for callback in self.callbacks:
                 getattr(callback, hook)(batch, {} if logs is None else logs)
 
-    def _note(self, epoch: int, batch: int) -> None:
+    def _note(self, epoch: int, log: Json) -> None:
         """Say if batches are missing. A round of local steps has logs only for its last batch, which is no loss."""
-        if self.shown and self.shown[0] == epoch and batch > self.shown[1] + 1 and not self.t.has_rounds:
-            self.say(f"the logs of batches {self.shown[1] + 1} to {batch - 1} were lost with a node")
-        self.shown = epoch, batch
+        first = self._first_batch(log)
+        if self.shown and self.shown[0] == epoch and first > self.shown[1] + 1 and not self.t.has_rounds:
+            self.say(f"the logs of batches {self.shown[1] + 1} to {first - 1} were lost with a node")
+        self.shown = epoch, log["batch"]

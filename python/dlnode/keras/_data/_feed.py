@@ -42,6 +42,7 @@ def feed_of(t: Converted, run: Run) -> Feed:
         example=t.example_arrays(t.training.fed.example if t.training.fed else t.training.first),
         allows_nonfinite=t.ALLOWS_NONFINITE,
         state_bytes=sum(4 * math.prod(variable.shape) for variable in variables),
+        pooled=t.pooled_batches,
     )
 
 

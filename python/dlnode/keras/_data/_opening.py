@@ -13,7 +13,7 @@ from dlnode._data._store import Stored, Unstorable, store
 from dlnode._refusals import NeedsFeed, Refusals, SeveralShapes, TranslationError
 from dlnode._run._workspace import Workspace
 from dlnode.keras import _private
-from dlnode.keras._arguments import Data, Request
+from dlnode.keras._arguments import Data, Request, Sizing
 from dlnode.keras._converted import Converted
 from dlnode.keras._data import _tf_data
 from dlnode.keras._data._batches import Batch
@@ -39,7 +39,7 @@ def open_all(request: Request, prefers_storing: bool, refusals: Refusals) -> Non
 
 
 def open_by_default(request: Request, refusals: Refusals) -> None:
-    """Open the data again that was stored only because machines= or the run of an earlier release needed that."""
+    """Open the data again that was stored only because the run of an earlier release needed that."""
     preferring = [data for data in request.data if data.reading.prefers_storing]
     for data in preferring:
         data.reading.prefers_storing = False
@@ -90,26 +90,28 @@ def survey_all(request: Request, convert: Callable[[Batch], Batch], refusals: Re
                 survey(data.source, convert)
 
 
-def store_all(t: Converted, workspace: Workspace) -> JobData:
+def store_all(t: Converted, workspace: Workspace, sizing: Sizing) -> JobData:
     """Store the data that is not fed, and tell the conversion its sizes. Raise NeedsFeed if some cannot be stored."""
     directory, epochs = workspace.scratch / "data", t.epochs
     shutil.rmtree(directory, ignore_errors=True)  # it exists after an attempt that has raised NeedsFeed
     stored = {data.name: _store(t, data, directory) for data in t.request.data if not data.is_fed}
     t.has_short_batch = any(part.has_short_batch for part in stored.values())
-    sizes = [_batch_sizes(data, stored.get(data.name)) for data in t.request.data]
-    t.expect_sizes(sizes[0], sizes[1] if len(sizes) > 1 else set())
-    kept = f"../{workspace.keep_data(directory).name}" if stored else ""
-    paths = {"path": f"{kept}/training"}
-    if "validation_data" in stored:
-        paths["validation"] = f"{kept}/validation"
     if fed := t.training.fed:
         epochs.batch_size = epochs.program_batch_size = fed.example.size
         epochs.steps = fed.reader.steps
         t.has_short_batch |= fed.is_uneven
-        return JobData(paths | {"path": EXAMPLE}, False)
-    epochs.samples = stored["x"].samples
-    epochs.batch_size = epochs.program_batch_size = min(stored["x"].batch_size, stored["x"].samples)
-    return JobData(paths, stored["x"].shuffle)
+    else:
+        epochs.samples = stored["x"].samples
+        epochs.batch_size = epochs.program_batch_size = min(stored["x"].batch_size, stored["x"].samples)
+    if not sizing.enlarges_batch(t.request):
+        t.pool(sizing.machines)
+    sizes = [_batch_sizes(data, stored.get(data.name)) for data in t.request.data]
+    t.expect_sizes(sizes[0], sizes[1] if len(sizes) > 1 else set())
+    kept = f"../{workspace.keep_data(directory).name}" if stored else ""
+    paths = {"path": EXAMPLE if fed else f"{kept}/training"}
+    if "validation_data" in stored:
+        paths["validation"] = f"{kept}/validation"
+    return JobData(paths, not fed and stored["x"].shuffle)
 
 
 def _store(t: Converted, data: Data, directory: Path) -> Stored:

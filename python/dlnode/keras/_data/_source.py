@@ -26,9 +26,9 @@ class Reading:
     shuffle: bool | str = False  # as in `model.fit`
     is_validation: bool = False
     may_change: bool = False  # whether a callback could change the data
-    prefers_storing: bool = False  # whether the run needs stored data, as with machines=
     is_building: bool = False  # whether Keras would read a batch to build the model
     is_inexact: bool = False  # whether it may resume a run of an earlier release, which mixed and rounded batches
+    prefers_storing: bool = False  # whether that run needs stored data, as with machines=
 
     @property
     def may_mix(self) -> bool:

@@ -43,7 +43,10 @@ _PROBED_BATCHES = 4  # whose sizes decide the microbatches of a feed
 _PEEKED_BATCHES = 2  # that Keras reads before training; no more are read if a callback could change them
 
 _FROZEN = "the {} data is stored once, although {}; for the run of an earlier release, it has to be"
-_MIXED = "for {}, all training samples are shuffled into new batches. Otherwise x would be fed, because {}"
+_MIXED = (
+    "for the run of an earlier release, all training samples are shuffled into new batches. "
+    "Otherwise x would be fed, because {}"
+)
 
 _SURVEY_SECONDS = 10
 _SURVEYED_ROWS = 256  # of arrays, at once
@@ -89,8 +92,7 @@ def _stored(x: Any, reading: Reading) -> Source:
         raise NeedsFeed(order.obstacle, reading.is_validation)
     source = _images.open_images(x, reading) if _images.is_image_iterator(x) else _stored_stream(x, reading, order)
     if order.obstacle and not reading.is_validation:
-        cause = "the run of an earlier release" if reading.is_inexact else "machines="
-        source.notes.append(_MIXED.format(cause, order.obstacle))
+        source.notes.append(_MIXED.format(order.obstacle))
     return source
 
 

@@ -156,7 +156,7 @@ class Translation(Converted):
         if not is_same and any(is_masked(output.tensor) for output in self.objectives.outputs):
             raise NeedsFeed("its masked loss has other batches than training", is_validation=True)
 
-    def check(self, directory: Path, machines: int) -> None:
+    def check(self, directory: Path) -> None:
         self.job_scalars = _check.check(self, directory)
 
     def warn(self) -> None:
@@ -266,7 +266,7 @@ class Translation(Converted):
         if "feed" in identity:  # the sizes of the first batches may be random
             identity["feed"] = self.request.fed_kinds
         if self.epochs.is_fed:
-            identity["batch"] = sizing.microbatch
+            identity["batch"] = [self.pooled_batches] if self.pooling else sizing.microbatch
         return hashlib.sha256(_job_file.encode(identity).encode()).hexdigest()
 
     def as_of(self, version: int) -> Converted | None:

@@ -1,4 +1,4 @@
-"""Divides the batch of a translated model into microbatches, or plans a new one for several machines."""
+"""Divides the batch of a translated model into microbatches, or pools several batches for several machines."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from dlnode._json import Json
 from dlnode.keras._arguments import Sizing
+from dlnode.keras._pooling import Pooling
 from dlnode.keras._table._questions import ask
 
 if TYPE_CHECKING:
@@ -18,11 +19,33 @@ _LARGEST_BATCH = 1 << 16  # in a feed, unless the first ones are larger or each 
 
 def plan(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
     """Return the answer of `dlnode job plan`. `directory` has that of the check."""
-    if sizing.machines == 1:
+    if t.pooling:
+        return _pooled(t, t.pooling, job, sizing, directory)
+    if not sizing.enlarges_batch(t.request):
         return _split(t, job, sizing, directory)
     passes = {"epochs": math.ceil(t.epochs.ends()[-1] / t.epochs.batches), "steps_per_epoch": 0}  # these stay
-    flags = f"--machines={sizing.machines}", f"--link={sizing.link or '1Gbit'}"
-    return ask(t, directory, job | passes, "plan", *flags)
+    return ask(t, directory, job | passes, "plan", f"--machines={sizing.machines}", sizing.link_flag)
+
+
+def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directory: Path) -> Json:
+    """Return the plan for whole batches, and adapt the job to it. A local step is the program's own, and needs none."""
+    question = job | t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
+    if not t.epochs.is_fed:
+        question["steps_per_epoch"] = t.epochs.ends()[0]
+    answer = ask(t, directory, question, "plan", "--pooled", f"--machines={pooling.batches}", sizing.link_flag)
+    answer["notes"].insert(0, pooling.describe(answer, [t.optimizer]))
+    if answer.get("sync", {}).get("local_steps", 1) > 1:
+        return answer
+    answer["batch"] |= {"rate_factor": pooling.rate_factor(t.optimizer), "rate_warmup": pooling.warmup(t.optimizer)}
+    job["model"] = [_with_momentum(layer, pooling) for layer in job["model"]]
+    if decay := pooling.weight_decay(t.optimizer):
+        job["optimizer"] = {kind: fields | {"weight_decay": decay} for kind, fields in job["optimizer"].items()}
+    return answer
+
+
+def _with_momentum(layer: Json, pooling: Pooling) -> Json:
+    fields = layer.get("batch_normalization")
+    return {"batch_normalization": fields | {"momentum": pooling.momentum(fields["momentum"])}} if fields else layer
 
 
 def _split(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
@@ -46,7 +69,7 @@ def largest_batch(t: Translation, job: Json) -> int:
     is_synchronized = any(fields.get("synchronized") for layer in job["model"] for fields in layer.values())
     if is_synchronized and t.training.fed:
         return max(t.probed_batch, t.training.batch_size * (4 if t.training.fed.is_uneven else 1))
-    return max(t.probed_batch, _LARGEST_BATCH)
+    return max(t.probed_batch, _LARGEST_BATCH // t.pooled_batches)
 
 
 def _synchronized(layer: Json) -> Json:

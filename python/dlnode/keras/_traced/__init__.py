@@ -10,6 +10,7 @@ Begin with _job, which has these parts:
       _step                     what a backend traces; _origins marks the layers, losses and metrics in it
       _jax, _tensorflow/        the backends; _crop replaces what XLA cannot compile in either
       _lower                    one step as a function of the format
+      _pooled                   the marks and the scaled rates for machines=
       _effects                  Python code that draws random numbers, or differs from call to call
       _state                    the variables, with their names and roles
     _further                  the programs for fed batches of other shapes

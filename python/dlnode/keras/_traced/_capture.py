@@ -16,10 +16,12 @@ from dlnode._graph._functions import TYPES
 from dlnode._graph._state import Held
 from dlnode._refusals import Refusals, TranslationError, require
 from dlnode.keras._objects import runs_eagerly
+from dlnode.keras._pooling import Pooling
 from dlnode.keras._private import all_layers
 from dlnode.keras._traced import _effects, _lower
 from dlnode.keras._traced._lower import Lowered
 from dlnode.keras._traced._origins import Origins
+from dlnode.keras._traced._pooled import pooled
 from dlnode.keras._traced._state import State
 from dlnode.keras._traced._step import Backend, Front, Step
 
@@ -141,10 +143,13 @@ class Captured:
         """Return the arrays of a batch in the order and the types in which a step takes them."""
         return [np.ascontiguousarray(array, self.tracer.dtype(array)) for array in _arrays(batch)]
 
-    def further(self, kind: str, batch: Batch) -> bytes:
+    def further(self, kind: str, batch: Batch, pooling: Pooling | None = None) -> bytes:
         """Return a program with the same state and one step, "train" or "test", for the size and shapes of a batch."""
-        size = size_of(_arrays(batch))
-        return self.encode([self.tracer.lower(self.tracer.step(kind, batch, size))])
+        tracer = self.tracer
+        step = tracer.step(kind, batch, size_of(_arrays(batch)))
+        if pooling:
+            step.watch = lambda: pooled(tracer.backend, tracer.model, pooling)
+        return self.encode([tracer.lower(step)])
 
     def encode(self, steps: list[Lowered]) -> bytes:
         connected = [_lower.connect(step, self.state, self.key, self.constants) for step in steps]

@@ -26,12 +26,12 @@ if TYPE_CHECKING:
     from dlnode.keras._traced._job import Tracing
 
 
-def check_traced(t: Tracing, directory: Path, machines: int) -> Json:
+def check_traced(t: Tracing, directory: Path) -> Json:
     """Raise TranslationError unless all steps agree. Return the plan of the batch, as `dlnode job plan` does."""
     directory.mkdir(parents=True)
     file = t.file | {"steps": [t.step("train", t.example.size)]}
     with ThreadPoolExecutor(1) as pool:
-        plan = pool.submit(plan_step, directory, json.dumps(file).encode(), machines)
+        plan = pool.submit(plan_step, directory, json.dumps(file).encode())
         for kind, batch in t.examples.items():
             if not _agrees_on_few(t.captured, kind, batch, directory):
                 _compare(t.captured, kind, probe(t.captured, batch, kind), directory)

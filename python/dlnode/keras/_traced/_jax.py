@@ -45,6 +45,10 @@ def filled(gradient: Any, row: Any) -> Any:
     return jax.numpy.broadcast_to(row.astype(gradient.dtype), gradient.shape)
 
 
+def barrier(tensors: list[Any]) -> list[Any]:
+    return list(jax.lax.optimization_barrier(tensors))
+
+
 def context() -> Any:
     return _private.jax_trace()
 

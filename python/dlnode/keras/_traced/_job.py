@@ -6,6 +6,7 @@ import copy
 import hashlib
 import json
 import math
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -19,8 +20,9 @@ from dlnode._data._samples import InexactSamples, Samples, form_of, size_of
 from dlnode._graph._file import as_text, from_text
 from dlnode._graph._state import WEIGHT_ROLES
 from dlnode._json import Json
-from dlnode._refusals import NeedsFeed, Refusals, require
+from dlnode._refusals import NeedsFeed, Refusals, TranslationError, require
 from dlnode._run import _job_file
+from dlnode._run._probe import plan_step
 from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _private, _variables
 from dlnode.keras._arguments import Request, Sizing
@@ -28,6 +30,7 @@ from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import Batch, in_float32, rows
 from dlnode.keras._data._source import SEVERAL_SHAPES, Source
+from dlnode.keras._pooling import Pooling
 from dlnode.keras._traced import _check, _obstacles, _resuming
 from dlnode.keras._traced._batches import for_step
 from dlnode.keras._traced._capture import capture
@@ -144,10 +147,10 @@ class Tracing(Converted):
 
     # The comparison with Keras
 
-    def check(self, directory: Path, machines: int) -> None:
+    def check(self, directory: Path) -> None:
         """The result of `as_of` is not checked, since it is a copy of a conversion that has passed the check."""
         if self.captured.tracer.follows_kernels:
-            self.checked_plan = _check.check_traced(self, directory, machines)
+            self.checked_plan = _check.check_traced(self, directory)
 
     def warn(self) -> None:
         _check.warn_of_tracing(self)
@@ -171,6 +174,11 @@ class Tracing(Converted):
     def hides_layers(self) -> bool:
         return True
 
+    def pool(self, machines: int) -> None:
+        super().pool(machines)
+        if self.pooling:  # a test step has no optimizer, and so stays the same
+            self.steps = {(kind, size): step for (kind, size), step in self.steps.items() if kind == "test"}
+
     def expect_sizes(self, training: set[int], validation: set[int]) -> None:
         """Give the job the steps for some batch sizes, and no others."""
         refusals, steps = Refusals(), {}
@@ -192,7 +200,7 @@ class Tracing(Converted):
     def step_for(self, kind: str, batch: Batch) -> Json:
         """Return the step for the shapes of a batch, in the JSON form."""
         own = self._own_step(kind, batch)
-        return dict(own or json.loads(self.captured.further(kind, batch))["steps"][0])
+        return dict(own or json.loads(self.captured.further(kind, batch, self.pooling))["steps"][0])
 
     def _own_step(self, kind: str, batch: Batch) -> Json | None:
         """Return the job's step for a batch, if it has one."""
@@ -211,7 +219,7 @@ class Tracing(Converted):
         """Return the program that a batch of the feed must bring, or nothing if the job has its step."""
         if self._own_step(kind, batch):
             return b""
-        file = self.captured.further(kind, batch)
+        file = self.captured.further(kind, batch, self.pooling)
         self.step_logs.add(json.loads(file)["steps"][0])
         return as_text(file)
 
@@ -322,11 +330,25 @@ class Tracing(Converted):
         return json.dumps(self.file | {"steps": list(self.steps.values())}, separators=(",", ":")).encode()
 
     def plan(self, job: Json, sizing: Sizing, directory: Path) -> Json:
+        if self.pooling:
+            return self._pooled_plan(self.pooling, sizing, directory)
         batch, plan = job["batch"], self.checked_plan
         microbatch = min(batch.get("microbatch") or plan["batch"]["microbatch"], batch["global"])
         limit = "of its microbatch" if "microbatch" in batch else plan["limit"]
         nodes = math.ceil(batch["global"] / microbatch)
         return plan | {"batch": batch | {"microbatch": microbatch}, "nodes": nodes, "limit": limit}
+
+    def _pooled_plan(self, pooling: Pooling, sizing: Sizing, directory: Path) -> Json:
+        """Raise TranslationError if a step changes a variable in a way that cannot be pooled."""
+        try:
+            plan = plan_step(directory, self._file(), f"--machines={pooling.batches}", sizing.link_flag)
+        except TranslationError as error:
+            labels = {entry.name: entry.label for entry in self.captured.state.entries}
+            cause = re.sub(r"\w+/\d+", lambda name: labels.get(name[0], name[0]), error.parts[0].rpartition(": ")[2])
+            raise TranslationError(f"machines=: {cause}. Remove machines=") from None
+        used = self.captured.tracer.origins.optimizers
+        optimizers = [applied for optimizer in used for applied in _private.applied_optimizers(optimizer)]
+        return plan | {"notes": [pooling.describe(plan, optimizers), *plan["notes"]]}
 
     def _with_rate(self, job: Json, start: int) -> Json:
         """A step without a variable for its rate computes that itself."""

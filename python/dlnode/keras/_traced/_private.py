@@ -59,6 +59,16 @@ def rate_variable(optimizer: Any) -> Any:
     return rate if isinstance(rate, BaseVariable) else None
 
 
+def own_counter(optimizer: Any) -> Any:
+    """Return the variable that counts the calls of an optimizer, even if that only wraps others."""
+    return optimizer._iterations
+
+
+def intercepted_rates(replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
+    """Intercept the method that gives each optimizer its present learning rate."""
+    return intercepted(BaseOptimizer, "_get_current_learning_rate", replacement)
+
+
 def held_value(variable: Any) -> Any:
     """Return what a Keras variable holds, regardless of any scope: a tf.Variable, or an array of JAX."""
     return variable._value
@@ -195,6 +205,10 @@ def unique_result(values: Any, indices: Any, counts: Any) -> Any:
 def top_k_result(values: Any, indices: Any) -> Any:
     """Return the named tuple of tf.math.top_k."""
     return raw_operations("nn_ops")._TopKV2Output(values, indices)
+
+
+def optimization_barrier(tensors: list[Any]) -> list[Any]:
+    return list(importlib.import_module("tensorflow.compiler.tf2xla.python.xla").optimization_barrier(*tensors))
 
 
 def sorted_by(keys: Any, values: Any) -> Any:

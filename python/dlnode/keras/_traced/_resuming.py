@@ -63,7 +63,8 @@ def _arguments(t: Tracing, job: Json, sizing: Sizing, step: int) -> Json:
         "seed": _private.global_seed(),
         "initial_epoch": t.epochs.numbers.start,
         "microbatch": sizing.microbatch,
-        "machines": 1 if t.epochs.is_fed else sizing.machines,
+        "pooled": t.pooled_batches,
+        "link": sizing.link,
     }
     return dict(json.loads(_job_file.encode(arguments)))
 

@@ -145,6 +145,9 @@ class Backend(Protocol):
     def filled(self, gradient: Any, row: Any) -> Any:
         """Return a gradient of the same form, sparse or not, which repeats an array along its last axis."""
 
+    def barrier(self, tensors: list[Any]) -> list[Any]:
+        """Return some tensors through an optimization barrier of HLO."""
+
     def context(self) -> Any:
         """Return an object that compares equal only within the same function, loop body or branch of a trace."""
 

@@ -71,6 +71,10 @@ def filled(gradient: Any, row: Any) -> Any:
     return tf.zeros_like(dense(gradient)) + tf.constant(row, gradient.dtype)
 
 
+def barrier(tensors: list[Any]) -> list[Any]:
+    return _private.optimization_barrier(tensors)
+
+
 def context() -> Any:
     return tf.compat.v1.get_default_graph()
 

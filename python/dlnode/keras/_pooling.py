@@ -1,0 +1,61 @@
+"""What `machines=` changes in a program: each update pools the gradients of several of its batches, as DDP does.
+
+Fewer updates then see the same samples. So the learning rate rises, and all that decays with each update decays faster.
+Translated and traced models follow these rules alike.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import Any
+
+import keras
+
+from dlnode._json import Json
+
+# The updates during which the factor of the rate grows from 1. SGD's larger factor needs longer.
+_WARMUP = 50
+_WARMUP_OF_SGD = 250
+
+
+@dataclass(frozen=True)
+class Pooling:
+    batches: int  # of a full update
+
+    def rate_factor(self, optimizer: Any) -> float:
+        """The mean gradient has less noise, by which an adaptive optimizer already takes larger steps."""
+        return self.batches if _is_sgd(optimizer) else math.sqrt(self.batches)
+
+    def warmup(self, optimizer: Any) -> int:
+        return _WARMUP_OF_SGD if _is_sgd(optimizer) else _WARMUP
+
+    def weight_decay(self, optimizer: Any) -> float | None:
+        """Return the value with which the weights decay as much for each sample. Keras multiplies it by the rate."""
+        decay: float | None = optimizer.weight_decay
+        return decay and decay * self.batches / self.rate_factor(optimizer)
+
+    def momentum(self, momentum: float) -> float:
+        """Return the value with which a moving average forgets as much for each sample."""
+        return float(momentum**self.batches)
+
+    def describe(self, plan: Json, optimizers: list[Any]) -> str:
+        """Say what a plan changes in the program."""
+        size, steps = plan["batch"]["global"], plan.get("sync", {}).get("local_steps", 0)
+        if steps > 1:
+            text = f"{self.batches} workers take up to {steps} steps each on their own batches of {size} samples"
+            return f"with machines=, {text}, and then average their weights, because the link is too slow for more"
+        factors = dict.fromkeys(
+            f"{self.rate_factor(optimizer):.3g} times the program's after {self.warmup(optimizer)} updates"
+            for optimizer in optimizers
+        )
+        sentences = [
+            f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
+            f"The learning rate is {' or '.join(factors)}",
+            "Schedules, weight decay and moving averages keep their pace in samples",
+        ]
+        return ". ".join(sentences + (["The link needs gradients of 4 bits"] if steps else []))
+
+
+def _is_sgd(optimizer: Any) -> bool:
+    return isinstance(optimizer, keras.optimizers.SGD)

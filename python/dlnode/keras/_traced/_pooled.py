@@ -1,0 +1,124 @@
+"""Traces a step for a job that pools several batches: it marks the gradients, and applies the rules of `Pooling`.
+
+    gradient ─► marked sum over the batches ─► ÷ batches ─► the user's optimizer, with its clipping
+
+An optimizer's counter still counts batches, so its schedule keeps its length. Only within an update does `iterations`
+count updates, by which Adam corrects its moments. The nodes have the rules for all other variables.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import keras
+from keras import ops
+
+from dlnode._graph._functions import POOL_SCOPE
+from dlnode._refusals import require
+from dlnode.keras._objects import describe
+from dlnode.keras._pooling import Pooling
+from dlnode.keras._private import all_layers
+from dlnode.keras._traced import _private
+from dlnode.keras._traced._step import Backend, Logs
+
+_REMEDY = "Remove machines="
+
+
+@contextlib.contextmanager
+def pooled(backend: Backend, model: Any, pooling: Pooling) -> Iterator[Logs]:
+    """Surround the call of a step, as Step.watch does."""
+    updates, base = _Updates(backend, pooling), _private.BaseOptimizer
+    with contextlib.ExitStack() as stack:
+        for layer in all_layers(model):
+            cause = f"{describe(layer)}: its state passes from batch to batch, so they cannot be pooled"
+            require(not getattr(layer, "stateful", False), f"{cause}. {_REMEDY}")
+            if isinstance(layer, keras.layers.BatchNormalization):
+                stack.enter_context(_changed(layer, momentum=pooling.momentum(layer.momentum)))
+        stack.enter_context(_private.intercepted_in_subclasses(base, "apply", updates.apply))
+        stack.enter_context(_private.intercepted_in_subclasses(base, "stateless_apply", updates.stateless_apply))
+        stack.enter_context(_private.intercepted(base, "iterations", updates.iterations))
+        stack.enter_context(_private.intercepted_rates(updates.rate))
+        yield {}
+
+
+@contextlib.contextmanager
+def _changed(thing: Any, **values: Any) -> Iterator[None]:
+    saved = {name: vars(thing)[name] for name in values}
+    vars(thing).update(values)
+    try:
+        yield
+    finally:
+        vars(thing).update(saved)
+
+
+class _Updates:
+    """Stands before all optimizers during one trace of a step."""
+
+    def __init__(self, backend: Backend, pooling: Pooling) -> None:
+        self.backend, self.pooling = backend, pooling
+        self.top = backend.context()
+        self.batches: Any = None  # of the update, while an optimizer runs, which may call others
+        self.running: list[Any] = []  # the optimizers within `apply`
+
+    def apply(self, original: Callable[..., Any], optimizer: Any, grads: Any, trainable_variables: Any = None) -> Any:
+        if optimizer in self.running:  # a subclass calls its base
+            return original(optimizer, grads, trainable_variables)
+        with self._pooling(grads) as means, self._adapted(optimizer):
+            return original(optimizer, means, trainable_variables)
+
+    def stateless_apply(
+        self, original: Any, optimizer: Any, optimizer_variables: Any, grads: Any, *rest: Any, **named: Any
+    ) -> Any:
+        with self._pooling(grads) as means:
+            return original(optimizer, optimizer_variables, means, *rest, **named)
+
+    @contextlib.contextmanager
+    def _pooling(self, gradients: Any) -> Iterator[Any]:
+        """Yield the means of some gradients, unless they are means already.
+
+        The last update of an epoch may have fewer batches. It has the same divisor, so that each keeps its weight.
+        """
+        if self.batches is not None:
+            yield gradients
+            return
+        cause = "an optimizer within a loop or a branch cannot pool the gradients of several batches"
+        require(self.backend.context() == self.top, f"{cause}. {_REMEDY}")
+        dense = [None if gradient is None else self.backend.dense(gradient) for gradient in gradients]
+        terms = [ops.ones((), "float32"), *(ops.cast(g, "float32") for g in dense if g is not None)]
+        with self.backend.named_scope(POOL_SCOPE):
+            sums = iter(self.backend.barrier(terms))
+        self.batches = next(sums)
+        try:
+            yield [None if g is None else ops.cast(next(sums) * (1 / self.pooling.batches), g.dtype) for g in dense]
+        finally:
+            self.batches = None
+
+    @contextlib.contextmanager
+    def _adapted(self, optimizer: Any) -> Iterator[None]:
+        """Surround an update with the settings of pooling, and let it count all its batches."""
+        cause = "machines= pools batches itself, so it cannot be combined with gradient_accumulation_steps"
+        require(not optimizer.gradient_accumulation_steps, f"{cause}. Remove one of them")
+        counter, pooling = _private.own_counter(optimizer), self.pooling
+        before = ops.add(counter, 0)
+        decay, momentum = pooling.weight_decay(optimizer), pooling.momentum(optimizer.ema_momentum)
+        self.running.append(optimizer)
+        try:
+            with _changed(optimizer, weight_decay=decay, ema_momentum=momentum):
+                yield
+        finally:
+            self.running.pop()
+        counter.assign(before + ops.subtract(counter, before) * ops.cast(self.batches, counter.dtype))
+
+    def iterations(self, original: Callable[[Any], Any], optimizer: Any) -> Any:
+        count = original(optimizer)
+        return ops.floor_divide(count, self.pooling.batches) if optimizer in self.running else count
+
+    def rate(self, original: Callable[[Any], Any], optimizer: Any) -> Any:
+        if optimizer not in self.running:
+            return original(optimizer)
+        with _changed(self, running=[]):  # a function of the user may read `iterations`
+            rate = ops.cast(original(optimizer), "float32")
+        progress = ops.minimum((ops.cast(optimizer.iterations, "float32") + 1) / self.pooling.warmup(optimizer), 1)
+        return rate * (1 + (self.pooling.rate_factor(optimizer) - 1) * progress)

@@ -1,0 +1,203 @@
+"""With machines=, each update pools the gradients of several of the program's own batches."""
+
+from __future__ import annotations
+
+import functools
+import math
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import keras
+import numpy as np
+import pytest
+from common import fit, flat, floats, hash_of, stack
+from dlnode.keras import TranslationError
+from keras import callbacks, layers, ops, optimizers
+
+pytestmark = pytest.mark.traced
+
+MACHINES, BATCH = 3, 4
+FAST_LINK = {"machines": MACHINES, "link": "100Gbit"}  # for exact gradients
+
+
+def relative_error(truth: Any, guess: Any) -> Any:
+    """A loss over the whole batch, which only a traced step has."""
+    return ops.sum(ops.square(truth - guess)) / (1 + ops.sum(ops.square(truth)))
+
+
+def own_mse(truth: Any, guess: Any) -> Any:
+    return ops.mean(ops.square(truth - guess), axis=-1)
+
+
+def network(optimizer: Any, loss: Any, *more: Any) -> Any:
+    keras.utils.set_random_seed(2)
+    return stack((3,), layers.Dense(5, "tanh"), *more, layers.Dense(1), optimizer=optimizer, loss=loss, metrics=["mae"])
+
+
+def samples(count: int) -> tuple[Any, Any]:
+    keras.utils.set_random_seed(3)
+    return floats(count, 3), floats(count, 1)
+
+
+def batches(x: Any, y: Any) -> list[tuple[Any, Any]]:
+    return [(x[first : first + BATCH], y[first : first + BATCH]) for first in range(0, len(x), BATCH)]
+
+
+def endless(x: Any, y: Any) -> Iterator[tuple[Any, Any]]:
+    while True:
+        yield from batches(x, y)
+
+
+def data(x: Any, y: Any, is_fed: bool) -> dict[str, Any]:
+    if not is_fed:
+        return {"x": x, "y": y, "batch_size": BATCH, "shuffle": False, "validation_data": (x, y)}
+    steps = len(batches(x, y))
+    return {"x": endless(x, y), "steps_per_epoch": steps, "validation_data": endless(x, y), "validation_steps": steps}
+
+
+def assert_moved_alike(model: Any, peer: Any, start: Any) -> None:
+    moved = np.linalg.norm(flat(peer.weights) - start)
+    assert np.linalg.norm(flat(model.weights) - flat(peer.weights)) < 1e-3 * moved
+
+
+@pytest.mark.parametrize(("loss", "is_fed"), [("mse", False), ("mse", True), (own_mse, False), (own_mse, True)])
+def test_full_updates_are_those_of_a_large_batch_with_a_scaled_rate(loss: Any, is_fed: bool) -> None:
+    schedule, factor = optimizers.schedules.CosineDecay(0.02, 18), math.sqrt(MACHINES)
+
+    class Scaled(optimizers.schedules.LearningRateSchedule):  # type: ignore[misc]
+        def __call__(self, update: Any) -> Any:
+            return schedule(MACHINES * update) * (1 + (factor - 1) * ops.cast(update + 1, "float32") / 50)
+
+    x, y = samples(3 * MACHINES * BATCH)
+    model = network(optimizers.AdamW(schedule, weight_decay=0.5, global_clipnorm=0.3), loss)
+    start = flat(model.weights)
+    history = fit(model, **data(x, y, is_fed), epochs=2, **FAST_LINK).history
+    peer = network(optimizers.AdamW(Scaled(), weight_decay=0.5 * factor, global_clipnorm=0.3), loss)
+    wanted = peer.fit(x, y, MACHINES * BATCH, 2, verbose=0, validation_data=(x, y), shuffle=False).history
+    assert_moved_alike(model, peer, start)
+    assert flat([model.optimizer.iterations]) == 18
+    for key, values in wanted.items():
+        np.testing.assert_allclose(history[key], values, rtol=1e-4, err_msg=key)
+
+
+@pytest.mark.parametrize(("loss", "is_fed"), [("mse", False), (relative_error, False), (relative_error, True)])
+def test_each_batch_has_its_own_normalization_and_loss_and_the_same_weight(loss: Any, is_fed: bool) -> None:
+    x, y = samples(3 * BATCH + 2 if loss == "mse" else 4 * BATCH + 2)  # layers would weigh two batches by their sizes
+    model = network(optimizers.SGD(0.1), loss, layers.BatchNormalization(momentum=0.9))
+    peer = network(optimizers.SGD(0.1), loss, layers.BatchNormalization(momentum=0.9**MACHINES))
+    start = flat(model.weights)
+    fit(model, **data(x, y, is_fed), **FAST_LINK)
+    for update, pooled in enumerate([batches(x, y)[:MACHINES], batches(x, y)[MACHINES:]]):
+        before, results = peer.get_weights(), []
+        for batch in pooled:
+            peer.set_weights(before)
+            peer.train_on_batch(*batch)
+            results.append(peer.get_weights())
+        factor = (1 + (MACHINES - 1) * (update + 1) / 250) / MACHINES
+        for weight, old, *new in zip(peer.weights, before, *results):
+            weight.assign(old + sum(value - old for value in new) * (factor if weight.trainable else 1 / len(new)))
+    assert_moved_alike(model, peer, start)
+    assert flat([model.optimizer.iterations]) == len(batches(x, y))
+
+
+def test_batches_of_several_shapes_give_one_model_on_any_nodes(capsys: Any) -> None:
+    def train(**where: Any) -> Any:
+        keras.utils.set_random_seed(4)
+        parts = layers.Dense(64), layers.Dropout(0.3), layers.GlobalMaxPooling1D(), layers.Dense(64), layers.Dense(1)
+        model = stack((None, 3), *parts, loss=own_mse)
+        sequences = ((floats(BATCH, 2 + step % 2, 3), floats(BATCH, 1)) for step in range(14))
+        return hash_of(fit(model, sequences, steps_per_epoch=7, epochs=2, machines=MACHINES, link="1Mbit", **where))
+
+    assert train() == train(nodes=2, flags=["--no-standby"])
+    said = capsys.readouterr().err
+    assert "pools the gradients of 3 batches of 4 samples" in said
+    assert "1.73 times the program's" in said
+    assert "4 bits" in said
+
+
+class Recorder(callbacks.Callback):  # type: ignore[misc]
+    def __init__(self, interrupted_epoch: int | None = None) -> None:
+        super().__init__()
+        self.interrupted_epoch = interrupted_epoch
+        self.calls: list[str] = []
+
+    def on_train_batch_begin(self, batch: int, logs: Any = None) -> None:
+        self.calls.append(f"({batch}")
+
+    def on_train_batch_end(self, batch: int, logs: Any = None) -> None:
+        self.calls.append(f"{batch})")
+
+    def on_test_batch_end(self, batch: int, logs: Any = None) -> None:
+        self.calls.append(f"v{batch}")
+
+    def on_epoch_end(self, epoch: int, logs: Any = None) -> None:
+        if epoch == self.interrupted_epoch:
+            raise KeyboardInterrupt
+
+
+@pytest.mark.parametrize("loss", ["mse", own_mse])
+def test_hooks_count_batches_and_an_interrupted_fit_resumes(loss: Any, tmp_path: Path) -> None:
+    x, y = samples(5 * BATCH)
+
+    def train(recorder: Recorder, **where: Any) -> Any:
+        halving = callbacks.LearningRateScheduler(lambda epoch: 0.1 / 2**epoch)
+        model = network("rmsprop", loss, layers.Dropout(0.2, seed=5))
+        return fit(model, **data(x, y, True), epochs=3, callbacks=[halving, recorder], **FAST_LINK, **where)
+
+    straight = train(recorder := Recorder())
+    assert recorder.calls == 3 * ["(0", "2)", "(3", "4)", "v2", "v4"]
+    np.testing.assert_allclose(straight.history["learning_rate"], [0.1, 0.05, 0.025])
+    with pytest.raises(KeyboardInterrupt):
+        train(Recorder(interrupted_epoch=1), dir=tmp_path)
+    assert hash_of(train(Recorder(), dir=tmp_path)) == hash_of(straight)
+    assert len(list(tmp_path.glob("fit-*"))) == 1
+
+
+def test_a_source_that_fails_within_an_update_ends_the_fit() -> None:
+    def failing() -> Iterator[tuple[Any, Any]]:
+        yield from batches(*samples(7 * BATCH))
+        raise OSError("the disk is gone")
+
+    with pytest.raises(OSError, match="the disk is gone"):
+        fit(network("sgd", "mse"), failing(), steps_per_epoch=9, **FAST_LINK)
+
+
+def test_a_scaled_loss_and_a_moving_average_count_batches_too() -> None:
+    x, y = samples(6 * BATCH)
+    plain, scaled = (optimizers.Adam(use_ema=True, ema_momentum=0.9) for _ in range(2))
+    peer, model = network(plain, own_mse), network(optimizers.LossScaleOptimizer(scaled), own_mse)
+    start = flat(model.weights)
+    for one in peer, model:
+        fit(one, **data(x, y, False), epochs=2, **FAST_LINK)
+    assert_moved_alike(model, peer, start)
+    assert flat([scaled.iterations]) == 12
+
+
+class Queue(layers.Layer):  # type: ignore[misc]
+    def build(self, shape: Any) -> None:
+        self.recent = self.add_weight((2 * BATCH, shape[-1]), "zeros", trainable=False, name="recent")
+
+    def call(self, x: Any) -> Any:
+        self.recent.assign(ops.concatenate([ops.stop_gradient(x), self.recent])[: 2 * BATCH])
+        return x
+
+
+def stateful() -> Any:
+    model = keras.Sequential([keras.Input((3,), BATCH), layers.Reshape((3, 1)), layers.SimpleRNN(1, stateful=True)])
+    model.compile("adam", "mse")
+    return model
+
+
+REFUSED: dict[str, Callable[[], Any]] = {
+    "queue.*/recent cannot be pooled, because it keeps values of the batch": lambda: network("sgd", "mse", Queue()),
+    "SimpleRNN.*its state passes from batch to batch": stateful,
+    "gradient_accumulation_steps": lambda: network(optimizers.SGD(gradient_accumulation_steps=2), "mse"),
+}
+
+
+@pytest.mark.parametrize("cause", REFUSED)
+def test_what_cannot_be_pooled_is_refused_by_name(cause: str) -> None:
+    train = functools.partial(fit, REFUSED[cause](), *samples(6 * BATCH), BATCH, shuffle=False)
+    with pytest.raises(TranslationError, match=cause):
+        train(**FAST_LINK)
