@@ -41,7 +41,8 @@ func Deal(costs []uint16, speeds []Speed, rotation int) (order []int, ranges []R
 // Deal calls the function [Deal] with the speeds of the last few steps. Unlike [Pace.Assign], it follows a change of
 // speed at once, since a rank gets other microbatches in every step anyway.
 func (p *Pace) Deal(costs []uint16, rotation int) (order []int, ranges []Range) {
-	return Deal(costs, p.measured(paceWindow), rotation)
+	order, ranges = Deal(costs, p.measured(paceWindow), rotation)
+	return order, p.caps.apply(ranges)
 }
 
 // manyEach is the number of microbatches per rank above which Deal skips trading, since the cheapest microbatches

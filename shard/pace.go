@@ -25,6 +25,7 @@ type Pace struct {
 	since   int         // timings since they took effect
 
 	room, latestRoom []int // currently in effect, and as of the last call of Limit; nil is unlimited
+	caps             caps
 
 	assigned               []Range // the last result of Assign, for these arguments
 	microbatches, rotation int
@@ -77,7 +78,7 @@ func newPace(world int, i inertia) *Pace {
 // Assign distributes the microbatches of a step: see the function [Assign]. The caller must not modify the result.
 func (p *Pace) Assign(microbatches, rotation int) []Range {
 	if p.assigned == nil || p.microbatches != microbatches || p.rotation != rotation {
-		p.assigned = AssignWithin(microbatches, p.speeds, p.room, rotation)
+		p.assigned = p.caps.apply(AssignWithin(microbatches, p.speeds, p.room, rotation))
 		p.microbatches = microbatches
 		p.rotation = rotation
 	}
@@ -136,7 +137,7 @@ func (p *Pace) gain(microbatches int, speeds []Speed) float64 {
 	if now == 0 {
 		return 0
 	}
-	return 1 - slowest(AssignWithin(microbatches, speeds, p.latestRoom, 0), speeds)/now
+	return 1 - slowest(p.caps.apply(AssignWithin(microbatches, speeds, p.latestRoom, 0)), speeds)/now
 }
 
 // forget keeps only the last paceWindow times of each rank.

@@ -101,6 +101,10 @@ func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 	const text = "%smemory: %s alone, %s on each of two nodes, up to %s in a larger cluster; %s; excludes the data\n"
 	alone, inPair, inCluster := t.Resident(1, 1), t.Resident(1, 2), t.Resident(1, step.ManyNodes)
 	m.stdout.printf(text, t.Summary(), byteCount(alone), byteCount(inPair), byteCount(inCluster), threads)
+	if t.HeldUnits() > 1 {
+		const text = "with memory only for its share of a batch: %s on each of two nodes, %s on each of eight\n"
+		m.stdout.printf(text, byteCount(t.ShareResident(1, 2)), byteCount(t.ShareResident(1, 8)))
+	}
 	if least := t.LeastResident(1); least < t.Resident(1, 1)/10*9 {
 		m.stdout.printf("with recomputed activations, if memory is short: %s alone, %s on each of two nodes\n", byteCount(least), byteCount(t.LeastResident(2)))
 	}

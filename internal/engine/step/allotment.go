@@ -22,6 +22,8 @@ type allotment struct {
 	quantized     int    // the most bytes of quantized weights
 	noGradients   bool   // the engine only evaluates
 	lazyGradients bool   // only the first worker has its gradient from the start, since the others may never train
+	shared        int64  // if not 0, the bytes of all workers, which go to those of the rank's share: see share.go
+	concurrent    int    // with shared, the most workers that compute at a time
 	note          string // for users, if memory limits the speed
 }
 
@@ -61,7 +63,11 @@ func (l *layerTrainer) allot(t *Task, threads, nodes int, spare func() int64) al
 	shortage := fmt.Sprintf("%.2f GB of memory are left for microbatches, and %s needs %.2f GB", float64(room)/1e9, subject, float64(worker)/1e9)
 	switch {
 	case len(l.exchanges) > 0:
-		if all := int64(workers) * worker; room < all && least < most {
+		all := int64(workers) * worker
+		if room < all && nodes > 1 {
+			a.shared, a.concurrent = max(1, room), int(max(1, min(int64(workers), room/t.recomputingWorkerBytes())))
+		}
+		if room < all && least < most {
 			const text = "%.2f GB of memory are left for microbatches, and a whole batch needs %.2f GB: " +
 				"recomputing the activations that don't fit"
 			a.note = fmt.Sprintf(text, float64(room)/1e9, float64(all)/1e9)

@@ -34,6 +34,8 @@ type Attempt struct {
 	Alone      bool      `json:"-"`                 // this is the only rank, so its engine may compute the mean gradient directly
 	InGroup    bool      `json:"-"`                 // other ranks take part in its exchanges: see Contribution.Exchange
 
+	MachineUnits int `json:"-"` // with exchanges, those of all ranks that share this rank's memory; may be 0
+
 	Shards shard.Range `json:"-"` // that this rank owns; it borrows the microbatches of all others: see loans.go
 
 	fed       []*fedBatch     // the samples of Fed, as far as they have arrived; nil in a log entry

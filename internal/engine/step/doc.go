@@ -48,6 +48,7 @@
 //	exchange.go, exchange_checks.go         sums over all microbatches within a pass; how corrupt ones are found
 //	exchange_large.go                       such sums of long vectors, as integer all-reduces
 //	lockstep.go                             the passes of a rank that wait for each other at these exchanges
+//	share.go                                their memory, on a node that cannot hold a whole batch
 //	own_shards.go, loans.go                 the shards of a rank; borrowing a microbatch of another rank
 //	row_groups.go                           the digests and the skipped rows of data that is decoded on demand
 //	header.go, header_sums.go, costs.go     what ranks report: their sums, and the costs of the next step

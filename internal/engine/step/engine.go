@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"sort"
@@ -13,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/team"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/sys/memlimit"
+	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/shard"
 )
 
@@ -84,6 +86,13 @@ type Engine struct {
 	partFault       PartFault // for tests
 
 	passes passes // of the trainer
+
+	concurrent int                 // workers that can compute at the same time
+	quantized  nn.QuantizedWeights // that their workspaces share
+
+	sharedBytes                    int64 // allotment.shared; the next fields are unused if it is 0
+	equipment                      equipment
+	equippedShare, equippedMachine int // the units that it was chosen for
 }
 
 // bucket is a range of blocks that is passed to the all-reduce at once.
@@ -128,7 +137,7 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 		}
 		b.hi = part.Hi
 	}
-	quantized := t.Trained.QuantizeEach(a.quantized, func(n int, do func(int)) {
+	e.quantized = t.Trained.QuantizeEach(a.quantized, func(n int, do func(int)) {
 		if n > 0 {
 			helpers := team.New(team.Config{Threads: threads})
 			defer helpers.Close()
@@ -137,7 +146,11 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 	})
 	for i := range a.workers {
 		e.workers = append(e.workers, newWorker(e, i, a))
-		e.workers[i].ws.Quantized = quantized
+	}
+	e.concurrent = min(threads, cmp.Or(a.concurrent, a.workers))
+	e.sharedBytes = a.shared
+	if a.shared > 0 {
+		e.equip(e.equipmentFor(0, 0))
 	}
 	return e
 }
@@ -146,7 +159,7 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 func (e *Engine) MemoryNote() string { return e.note }
 
 // concurrentWorkers returns how many workers can compute at the same time.
-func (e *Engine) concurrentWorkers() int { return min(e.threads, len(e.workers)) }
+func (e *Engine) concurrentWorkers() int { return e.concurrent }
 
 func (e *Engine) bucketLen() int { return bucketLen(e.grad.Blocks()) }
 
@@ -253,6 +266,9 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 		return
 	}
 	e.Abandon()
+	if HasExchanges(e.task, a) {
+		e.equipFor(a, share.Len())
+	}
 	if HasExchanges(e.task, a) && !a.isReplay {
 		a.exchanged = newExchangeRecord(e.task, a)
 		e.recomputedParts = make([]uint64, len(a.exchanged.senders))

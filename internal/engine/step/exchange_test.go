@@ -215,12 +215,18 @@ func TestThePartsOfAStepWithExchangesCanBeRecomputed(t *testing.T) {
 	}
 }
 
-func TestAllMicrobatchesStayWithinTheMemoryPlan(t *testing.T) {
-	t.Parallel()
+// recomputableTask returns a task with exchanges and five microbatches, whose activations can be recomputed.
+func recomputableTask(t *testing.T) *Task {
+	t.Helper()
 	const block = "  - residual: {layers: [conv2d: {filters: 16, kernel_size: 1}, " +
 		"batch_normalization: {synchronized: true}, conv2d: {filters: 16, kernel_size: 1}]}\n"
 	layers := "  - conv2d: {filters: 16, kernel_size: 1}\n  - up_sampling2d: {size: 12}\n" + strings.Repeat(block, 6)
-	task := textTask(t, normalizedJob, layers, 4, "")
+	return textTask(t, normalizedJob, layers, 4, "")
+}
+
+func TestAllMicrobatchesStayWithinTheMemoryPlan(t *testing.T) {
+	t.Parallel()
+	task := recomputableTask(t)
 	m, s, all := task.Memory(), task.Start(), shard.Range{Hi: 5}
 	var want []float64
 	for _, room := range []int64{5 * m.Worker, (5*m.Worker + task.leastWorkerBytes()) / 2, task.leastWorkerBytes()} {

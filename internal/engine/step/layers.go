@@ -192,6 +192,15 @@ func (l *layerTrainer) lockstepWorkers(t *Task) int {
 	return t.maxUnits()
 }
 
+func (l *layerTrainer) heldUnits(t *Task) int { return l.lockstepWorkers(t) }
+
+// pausedBytes is 0, since each pass has a worker.
+func (*layerTrainer) pausedBytes() int64 { return 0 }
+
+func (*layerTrainer) shareBytes(t *Task, units, _ int) (least, most int64) {
+	return int64(units) * t.recomputingWorkerBytes(), int64(units) * t.workerBytes(fusion{})
+}
+
 func (*layerTrainer) summary(t *Task) string { return t.Model.Table() }
 
 func (l *layerTrainer) describeWindow(t *Task, i int) string {

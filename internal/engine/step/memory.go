@@ -28,6 +28,7 @@ const LargeState = 192 << 20
 //	                    two. With sync 8·P, and with local steps 12·P, or 16·P if a virtual worker has several microbatches in a step.
 //	                    A worker that fuses has the vectors and the samples of up to eight microbatches. With
 //	                    synchronized batch normalization, there is a worker for each microbatch, on any threads
+//	Paused              the passes of a program that wait at an exchange, if the node computes the whole batch
 //
 // A sparse table counts in the P of State, Start and Copy only. Start also has the checksums of its rows, and the sums
 // of the most rows that a step can use.
@@ -35,7 +36,7 @@ const LargeState = 192 << 20
 // While a node copies a small state, the donor keeps one more Copy, and up to eight members keep log entries: at most three times State or
 // 64 MiB, whichever is more, as far as memory allows. Fit needs no Mean.
 type Memory struct {
-	State, Start, Copy, Sum, Mean, Worker int64
+	State, Start, Copy, Sum, Mean, Worker, Paused int64
 
 	Lockstep int // the number of workers that a job with exchanges needs on any threads; 0 for other jobs
 }
@@ -76,6 +77,7 @@ func (t *Task) Memory() Memory {
 		m.Copy = m.State + checksums
 	}
 	m.Start += checksums + t.rowSumBytes() + t.exchangeBytes()
+	m.Paused = t.trainer.pausedBytes()
 	m.Worker, m.Lockstep = t.workerBytes(t.fusion()), t.trainer.lockstepWorkers(t)
 	return m
 }
@@ -119,9 +121,12 @@ func (t *Task) HeapBytes() int64 {
 func (t *Task) workspaceBytes(f fusion) (least, most int64) { return t.trainer.workspaceBytes(t, f) }
 
 // leastWorkerBytes returns the memory of the fewest workers, if they recompute all activations that they can.
-func (t *Task) leastWorkerBytes() int64 {
+func (t *Task) leastWorkerBytes() int64 { return int64(t.leastWorkers()) * t.recomputingWorkerBytes() }
+
+// recomputingWorkerBytes returns the memory of one such worker.
+func (t *Task) recomputingWorkerBytes() int64 {
 	least, most := t.workspaceBytes(fusion{})
-	return int64(t.leastWorkers()) * (t.workerBytes(fusion{}) - most + least)
+	return t.workerBytes(fusion{}) - most + least
 }
 
 // Total returns the total for a node with the given number of threads. With 0, it excludes the workers.
@@ -130,7 +135,7 @@ func (m Memory) Total(threads int) int64 {
 	if threads > 0 && m.Lockstep > 0 {
 		workers = m.Lockstep
 	}
-	return m.State + m.Start + m.Copy + m.Sum + m.Mean + int64(workers)*m.Worker
+	return m.State + m.Start + m.Copy + m.Sum + m.Mean + m.Paused + int64(workers)*m.Worker
 }
 
 // programBytes is the memory of a node with a tiny job, and the garbage of a small heap.
@@ -251,8 +256,18 @@ func CheckJobMemory(j *job.Job, threads, nodes, world int) error {
 }
 
 // CheckNodes is CheckMemory for some local nodes of a cluster of the given world size, whose datasets take data bytes.
+// With exchanges, each needs memory for its share if they are the whole cluster, and otherwise for one microbatch.
 func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
-	err := memlimit.Check(int64(nodes)*t.LeastResident(world)+data, t.Memory().Total(0)+t.leastWorkerBytes())
+	err, batch := t.checkWhole(nodes, world, data), "batch.microbatch"
+	switch {
+	case err == nil || t.HeldUnits() == 0:
+	case world == 1:
+		batch = "batch.global, more machines"
+	case nodes == world:
+		err, batch = t.checkShare(t.evenShare(world), threads, nodes, world, data), "batch.global"
+	default:
+		err = t.checkShare(1, threads, nodes, world, data)
+	}
 	if err == nil {
 		return nil
 	}
@@ -267,13 +282,14 @@ func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
 	if nodes > 1 {
 		fewerNodes = "fewer nodes, "
 	}
-	batch := "batch.microbatch"
-	if t.mayExchange() {
-		batch = "batch.global"
-	}
 	err.Remedy = "provide more memory, or use " + fewerNodes + "a smaller " + batch + ", shorter samples, " +
 		"frozen layers or LoRA; see 'dlnode job show --summary JOB'"
 	return err
+}
+
+// checkWhole returns an error unless each of some local nodes can compute a whole step.
+func (t *Task) checkWhole(nodes, world int, data int64) *memlimit.Error {
+	return memlimit.Check(int64(nodes)*t.LeastResident(world)+data, t.Memory().Total(0)+t.leastWorkerBytes())
 }
 
 // checkStartFits returns the error of CheckMemory if there is no memory even for the initial state. Go can't recover from a failed

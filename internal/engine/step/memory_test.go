@@ -17,6 +17,9 @@ import (
 func engineBytes(e *Engine) int64 {
 	n := int64(8*len(e.grad.Memory()) + 4*len(e.mean))
 	for _, w := range e.workers {
+		if w.ws == nil {
+			continue
+		}
 		n += int64(w.ws.Bytes()) + int64(4*len(w.grads)) + w.current.bytes() + w.prefetch.buffer.bytes()
 		if v := w.virtual; v != nil {
 			n += int64(4 * (len(v.result) + len(v.gradient) + len(v.second)))

@@ -110,7 +110,9 @@ func (p *Pool) Retire() (garbage int) {
 			pages.Release(s.grads)
 			s.virtual = nil
 		}
-		garbage += w.ws.Bytes()
+		if w.ws != nil {
+			garbage += w.ws.Bytes()
+		}
 		w.ws = nil
 	}
 	return garbage + p.engine.passes.release()

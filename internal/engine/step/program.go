@@ -169,7 +169,7 @@ func (*programTrainer) inheritSlots(t *Task, s *State, from *checkpoint.Snapshot
 func (p *programTrainer) gradientLen(*Task) int { return p.GradientLen() }
 
 func (p *programTrainer) nodeBytes(t *Task) int64 {
-	return t.slotBytes() + p.Needs().Node + p.Needs().Lockstep
+	return t.slotBytes() + p.Needs().Node
 }
 
 func (p *programTrainer) workspaceBytes(*Task, fusion) (least, most int64) {
@@ -177,8 +177,23 @@ func (p *programTrainer) workspaceBytes(*Task, fusion) (least, most int64) {
 	return bytes, bytes
 }
 
-// lockstepWorkers is 0, since nodeBytes has the passes that wait for each other.
+// lockstepWorkers is 0, since pausedBytes has the passes that wait for each other.
 func (*programTrainer) lockstepWorkers(*Task) int { return 0 }
+
+func (p *programTrainer) pausedBytes() int64 { return p.Needs().Lockstep }
+
+func (p *programTrainer) heldUnits(t *Task) int {
+	if p.Needs().Lockstep == 0 {
+		return 0
+	}
+	return MostUnits(t)
+}
+
+func (p *programTrainer) shareBytes(t *Task, units, threads int) (least, most int64) {
+	runners := int64(max(1, min(threads, units))-1) * p.Needs().Thread // beside that of the first worker
+	bytes := t.workerBytes(fusion{}) + runners + p.LockstepBytes(units, p.heldUnits(t))
+	return bytes, bytes
+}
 
 // allot can neither fuse nor recompute. With exchanges, there is a worker for each microbatch, which takes memory only
 // once it computes: see traced.Needs.Lockstep.

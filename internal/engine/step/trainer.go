@@ -146,6 +146,13 @@ type memoryUser interface {
 	workspaceBytes(t *Task, f fusion) (least, most int64)
 	// lockstepWorkers returns Memory.Lockstep.
 	lockstepWorkers(t *Task) int
+	// heldUnits is [Task.HeldUnits].
+	heldUnits(t *Task) int
+	// pausedBytes returns Memory.Paused.
+	pausedBytes() int64
+	// shareBytes returns the memory of the workers that hold some of the heldUnits, with their paused passes. least
+	// and most are as in workspaceBytes.
+	shareBytes(t *Task, units, threads int) (least, most int64)
 	// allot divides the memory that spare returns: what the process may allocate beyond its data and its state.
 	allot(t *Task, threads, nodes int, spare func() int64) allotment
 }

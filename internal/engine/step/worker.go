@@ -21,8 +21,8 @@ type worker struct {
 	fused      fusedPass
 	task       *Task
 	engine     *Engine
-	index      int // in Engine.workers
-	ws         *nn.Workspace
+	index      int             // in Engine.workers
+	ws         *nn.Workspace   // may be nil: see share.go
 	prefetch   *prefetcher     // of the next one; nil without a Pool
 	submitter  *team.Submitter // through which idle threads help; nil without a Pool
 	scratch    kernel.Scratch  // for its loops outside the model
@@ -67,9 +67,8 @@ type slot struct {
 
 func newWorker(e *Engine, index int, a allotment) *worker {
 	t := e.task
-	samples, length := t.passShape(a.fusion)
 	w := &worker{
-		task: t, engine: e, index: index, ws: t.Trained.NewLimitedWorkspace(samples, length, a.workspace), fused: fusedPass{fusion: a.fusion},
+		task: t, engine: e, index: index, fused: fusedPass{fusion: a.fusion},
 		ctx: context.Background(), parallel: Sequential,
 	}
 	w.scalars = map[Kind]*exact.Scalars{
@@ -78,7 +77,7 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 	}
 	for range max(1, a.fusion.microbatches) {
 		s := &slot{current: newSamples(t)}
-		if !a.noGradients && (!a.lazyGradients || index == 0) {
+		if !a.noGradients && a.shared == 0 && (!a.lazyGradients || index == 0) {
 			s.grads, s.virtual = pages.Float32s(t.GradientLen()), newVirtualMemory(t)
 		}
 		s.current.loans = &e.loans
@@ -86,16 +85,12 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 	}
 	w.slot = w.slots[0]
 	w.rowScratch.FirstStripe = 5 * index // an odd factor gives the workers different stripes
-	w.ws.Cancelled = func() bool {
-		w.advancePass()
-		return w.ctx.Err() != nil
+	if a.shared == 0 {
+		w.newWorkspace(a.workspace)
 	}
 	w.isCancelled = func() bool {
 		w.work.Add(1)
 		return w.ctx.Err() != nil
-	}
-	if t.mayExchange() {
-		w.ws.Exchange = w.exchange
 	}
 	w.gradReady = func(lo int, g []float32) {
 		w.injectFault(lo, g)
@@ -107,6 +102,20 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 	return w
 }
 
+// newWorkspace gives the worker a workspace of at most some bytes.
+func (w *worker) newWorkspace(bytes int) {
+	samples, length := w.task.passShape(w.fused.fusion)
+	w.ws = w.task.Trained.NewLimitedWorkspace(samples, length, bytes)
+	w.ws.Quantized = w.engine.quantized
+	w.ws.Cancelled = func() bool {
+		w.advancePass()
+		return w.ctx.Err() != nil
+	}
+	if w.task.mayExchange() {
+		w.ws.Exchange = w.exchange
+	}
+}
+
 // setSubmitter lets the idle threads of a team help the worker.
 func (w *worker) setSubmitter(s *team.Submitter) {
 	helpers := w.engine.standIn
@@ -114,7 +123,9 @@ func (w *worker) setSubmitter(s *team.Submitter) {
 		helpers = s
 	}
 	w.submitter, w.team, w.parallel = s, helpers, helpers.ParallelFor
-	w.ws.ShareWith(helpers)
+	if w.ws != nil { // see Engine.equip; with exchanges, each pass sets the submitter again
+		w.ws.ShareWith(helpers)
+	}
 	w.scratch.ShareWith(helpers)
 	for _, slot := range w.slots {
 		slot.current.helpers.Store(s)

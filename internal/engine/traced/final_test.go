@@ -12,7 +12,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// firstPass computes all stages of the first microbatch, as if there were no other. It returns the pass and its trailer.
+// firstPass computes all stages of the first microbatch, as if there were no other. It also returns its trailer.
 func firstPass(p *Probe, inputs []program.Tensor, ready Ready) (*Pass, []byte, error) {
 	s, state, pass, runner := p.Main, p.NewState(), new(Pass), new(Runner)
 	for i := range p.variables {

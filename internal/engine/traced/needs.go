@@ -50,14 +50,30 @@ func (s *Step) needs() Needs {
 		n.Exchange = n.Exchange.max(exchange)
 		n.Exchanged += 8*int64(exchange.Values) + int64(exchange.GatheredBytes)*int64(s.Microbatches())
 	}
-	if n.HasExchanges {
-		each := n.Pass + 8*int64(n.Exchange.Values)
-		if s.Kind == program.Train {
-			each += 4 * int64(s.program.GradientLen())
-		}
-		n.Lockstep = min(each, maxBytes) * int64(s.Microbatches()-1)
-	}
+	n.Lockstep = s.pausedBytes(n) * int64(s.Microbatches()-1)
 	return n
+}
+
+// pausedBytes returns the memory of a pass that waits at an exchange, given the other needs of the step.
+func (s *Step) pausedBytes(n Needs) int64 {
+	if !n.HasExchanges {
+		return 0
+	}
+	bytes := n.Pass + 8*int64(n.Exchange.Values)
+	if s.Kind == program.Train {
+		bytes += 4 * int64(s.program.GradientLen())
+	}
+	return min(bytes, maxBytes)
+}
+
+// LockstepBytes returns Needs.Lockstep for a node that computes at most part/whole of each step's microbatches,
+// rounded up. part is at least 1.
+func (p *Program) LockstepBytes(part, whole int) (bytes int64) {
+	for _, s := range p.steps {
+		passes := (s.Microbatches()*part + whole - 1) / whole
+		bytes = max(bytes, s.pausedBytes(s.needs())*int64(passes-1))
+	}
+	return bytes
 }
 
 // maxBytes bounds each size of memory in the Needs of a step, so that no sum or product of them overflows.

@@ -192,7 +192,8 @@ func (l *local) prepare() (uint64, error) {
 }
 
 func (l *local) needs(k Kubernetes) (memory, storage int64) {
-	return memoryOf(l.task, k.CPUs), storageOf(l.task, (k.Pods+1)/2) // half of the pods may be away, or slow
+	present := (k.Pods + 1) / 2 // half of the pods may be away, or slow
+	return memoryOf(l.task, k.CPUs, max(1, present)), storageOf(l.task, present)
 }
 
 // fingerprint is the same for all nights of a job, so that they share the objects that a user has applied.

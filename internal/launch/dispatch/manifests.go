@@ -203,9 +203,11 @@ func readPatch(path string) (patch any, err error) {
 }
 
 // memoryOf returns the bytes that a pod needs: the estimate for a node, and room for the process that serves the client.
-func memoryOf(t *step.Task, threads int) int64 {
+// sharing is the number of pods that together must be able to hold a batch.
+func memoryOf(t *step.Task, threads, sharing int) int64 {
 	const serving = 128 << 20
-	node := runner.PeakBytes(t, threads, step.ManyNodes, agent.DataBytes(t)+t.EpochCopyBytes(false)+t.EpochPredictorBytes(threads))
+	beside := agent.DataBytes(t) + t.EpochCopyBytes(false) + t.EpochPredictorBytes(threads)
+	node := runner.PeakBytes(t, threads, step.ManyNodes, sharing, beside)
 	return node + node/8 + serving
 }
 

@@ -77,7 +77,7 @@ func (s *searchSource) needs(k Kubernetes) (memory, storage int64) {
 	)
 	t, search := s.largest(), s.cfg.Search
 	workers, threads := s.divide(k.CPUs)
-	node := memoryOf(s.task, threads) + max(0, t.Resident(threads, 2)-s.task.Resident(threads, 2))
+	node := memoryOf(s.task, threads, 1) + max(0, t.Resident(threads, 2)-s.task.Resident(threads, 2))
 	stored := workers + search.Best
 	if search.Stop != "none" {
 		stored += mostPaused

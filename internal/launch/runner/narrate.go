@@ -76,6 +76,10 @@ func (a *narrator) logMemory(t *step.Task) {
 	if a.Listen {
 		text += fmt.Sprintf("; up to %.1f GB in a cluster", gigabytes(step.ManyNodes))
 	}
+	if a.Listen && t.HeldUnits() > 1 {
+		share := data + copies + t.ShareResident(a.threads, world)
+		text += fmt.Sprintf(", or %.1f GB for its share on %d nodes", peakGigabytes(share, share, share), world)
+	}
 	a.log.Info(text)
 }
 
@@ -156,11 +160,13 @@ func (a *narrator) logTime(ctx context.Context, p *train.Progress) {
 }
 
 // PeakBytes returns the memory that a node needs to train a task and to assess its model. beside is that of the data and the observers.
-func PeakBytes(t *step.Task, threads, nodes int, beside int64) int64 {
-	return beside + max(t.Resident(threads, nodes), assessingBytes(t, nodes))
+// The node holds the activations of a whole batch, or with exchanges only its share among some nodes.
+func PeakBytes(t *step.Task, threads, nodes, sharing int, beside int64) int64 {
+	ofOthers := max(0, t.Resident(threads, sharing)-t.ShareResident(threads, sharing))
+	return beside + max(t.Resident(threads, nodes)-ofOthers, assessingBytes(t, nodes))
 }
 
 // assessingBytes returns the memory that a node needs to assess the final model.
 func assessingBytes(t *step.Task, nodes int) int64 {
-	return t.Resident(0, nodes) + diagnose.SampleBytes + memlimit.Garbage(diagnose.SampleBytes)
+	return t.Resident(0, nodes) - t.Memory().Paused + diagnose.SampleBytes + memlimit.Garbage(diagnose.SampleBytes)
 }

@@ -38,7 +38,8 @@ func (s *standby) stayFor(d time.Duration) {
 // stepAside puts a busy node on standby if another node can continue the run, and reports whether it did. It does not complete the
 // running step, which might take very long. A member waits until notBefore.
 func (s *standby) stepAside(notBefore time.Time) bool {
-	if !s.busy || s.final || s.last != nil && s.now.Before(notBefore) || s.now.Before(s.stayUntil) {
+	isEarly := s.last != nil && s.now.Before(notBefore) || s.now.Before(s.stayUntil)
+	if !s.busy || s.final || isEarly || s.self.Room > 0 {
 		return false
 	}
 	if s.peers.facts(s.canContinue) == nil {
@@ -63,8 +64,11 @@ func (s *standby) stepAside(notBefore time.Time) bool {
 	return true
 }
 
-// canContinue reports whether p trains, and has every step that this node has.
+// canContinue reports whether p trains, has every step that this node has, and can hold a batch.
 func (s *standby) canContinue(p *peer) bool {
+	if p.fact.Room > 0 {
+		return false
+	}
 	version := s.self.Transition
 	if s.inGroup(p.fact.Node()) { // its fact is late, but they have completed the same steps since the view began
 		version = s.member.state.Transition

@@ -27,6 +27,8 @@ type coordinator struct {
 	fruitless    int       // views installed since the last completed step
 	proposeAfter time.Time // no proposal until then: a pause from the third of these views on, each time twice as long
 	staysUntil   time.Time // the proposer of a view steps aside only then, so that it remains if all members are busy
+
+	calledForRoom time.Time // when it last called the nodes on standby: see awaitRoom
 }
 
 // onReady is Machine.Ready.
@@ -116,7 +118,8 @@ func (c *coordinator) considerProposing() {
 func (c *coordinator) whyWait() string {
 	strangers := c.peers.marked(foreign)
 	senior := slices.IndexFunc(strangers, c.peers.givesWayTo)
-	if c.here() < c.cfg.MinNodes { // no node trains on while learners copy
+	lacksRoom := c.peers.lacksRoom()
+	if c.here() < c.cfg.MinNodes || lacksRoom { // no node trains on while learners copy
 		c.peers.callLearners()
 	}
 	here := c.here()
@@ -130,6 +133,8 @@ func (c *coordinator) whyWait() string {
 	case c.final: // no step is left to be computed
 	case here < c.cfg.MinNodes:
 		return fmt.Sprintf("%d nodes (min_nodes), %s", c.cfg.MinNodes, c.present())
+	case lacksRoom:
+		return c.awaitRoom()
 	case c.hasTrained():
 	case !c.othersFound && (c.cfg.Await || c.since(c.started) < c.cfg.ExpectFor):
 		return ForOthers

@@ -38,7 +38,7 @@ func (ps *peers) mayCoordinate(p *peer) bool {
 // seniority returns a node as a member, with the generation in which it became one: by the last view, or by what the node
 // says of itself if this node has no last view.
 func (ps *peers) seniority(f Fact) Member {
-	s := Member{ID: f.ID, Incarnation: f.Incarnation, Addr: f.Addr, Zone: f.Zone}
+	s := Member{ID: f.ID, Incarnation: f.Incarnation, Addr: f.Addr, Zone: f.Zone, Room: f.Room}
 	if ps.last == nil {
 		s.Entry = f.Entry
 	} else if r := ps.last.Rank(f.Node()); r >= 0 {

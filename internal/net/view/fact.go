@@ -46,6 +46,7 @@ type Fact struct {
 	Scores      bool     `json:",omitempty"` // it takes part in scoring the final model; a Machine ignores this
 	Data        DataCopy `json:",omitempty"` // how much of the training data it has; a Machine ignores this
 	Overload    uint8    `json:",omitempty"` // its machine is overloaded: its timeouts are 1+Overload times the usual ones
+	Room        uint32   `json:",omitempty"` // microbatches that it has memory for, or 0 for all: see room.go
 	Reserve     Reserve  `json:",omitzero"`  // zero unless Standby is set
 }
 
@@ -84,7 +85,7 @@ func (f Fact) Node() Node { return Node{f.ID, f.Incarnation} }
 // MaxFactBytes is the size that gossip allows for one node's fact.
 const MaxFactBytes = 512
 
-const factVersion = 4
+const factVersion = 5
 
 // maxFailureBytes is the room of the zone, which the encoded fact of a failed node omits. Such a node enters no further
 // view, and gossip has no room for both.
@@ -122,6 +123,7 @@ func (f Fact) Append(dst []byte) []byte {
 	dst = append(dst, f.Trajectory[:]...)
 	dst = appendUint64(dst, f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step)
 	dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(f.Speed))
+	dst = binary.AppendUvarint(dst, uint64(f.Room))
 	dst = append(dst, f.Overload, byte(f.Data))
 	if !f.Standby {
 		return dst
@@ -147,7 +149,7 @@ func ParseFact(b []byte) (Fact, error) {
 	f.Founder = b[1]&128 != 0
 	f.ID, f.Addr, f.Zone, f.Failure, f.Trajectory = r.text(), r.text(), r.text(), r.text(), r.hash()
 	f.Incarnation, f.Generation, f.Entry, f.Transition, f.Step = r.fixed(), r.fixed(), r.fixed(), r.fixed(), r.fixed()
-	f.Speed = r.float()
+	f.Speed, f.Room = r.float(), uint32(r.number())
 	if b := r.take(2); b != nil {
 		f.Overload, f.Data = b[0], DataCopy(b[1])
 	}

@@ -92,8 +92,9 @@ import (
 
 // Config identifies a node and sets the timeouts of its machine, which the package comment explains.
 type Config struct {
-	Self      Fact          // ID, Incarnation, Addr, Trajectory, Zone, MayStandBy, Founder, Scores and Data
+	Self      Fact          // ID, Incarnation, Addr, Trajectory, Zone, MayStandBy, Founder, Scores, Data and Room
 	MinNodes  int           // with fewer living nodes, those on standby included, training waits; the coordinator's value counts
+	Batch     int           // microbatches that the members must have room for: see room.go
 	Expect    int           // number of nodes to wait for before the very first view
 	ExpectFor time.Duration // how long to wait for them
 	Await     bool          // wait for others without a time limit: until Ready, and for nodes that don't respond to calls

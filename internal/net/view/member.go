@@ -190,7 +190,10 @@ func (m *member) onPropose(from Node, v *View) bool {
 	}
 	for _, w := range v.Members {
 		if m.peers.byNode[w.Node()] == nil {
-			m.peers.learn(Fact{ID: w.ID, Incarnation: w.Incarnation, Addr: w.Addr, Zone: w.Zone, Trajectory: v.Trajectory})
+			m.peers.learn(Fact{
+				ID: w.ID, Incarnation: w.Incarnation, Addr: w.Addr, Zone: w.Zone, Room: w.Room,
+				Trajectory: v.Trajectory,
+			})
 		}
 	}
 	m.accept(v)

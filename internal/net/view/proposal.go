@@ -38,7 +38,8 @@ func (c *coordinator) propose(members []Member) {
 		}
 	}
 	ring, _ := arrange(members, c.peers.links.isBad)
-	if len(ring)+c.peers.count(reserve) < c.cfg.MinNodes && !c.final { // a bad link is better than fewer nodes than the user wants
+	areTooFew := len(ring)+c.peers.count(reserve) < c.cfg.MinNodes || !c.canHoldBatch(ring)
+	if areTooFew && !c.final { // a bad link is better than that
 		ring, _ = arrange(members, noneBad)
 	}
 	v := (&View{Trajectory: c.self.Trajectory, Generation: generation, Proposer: c.me, MinNodes: c.cfg.MinNodes, Members: ring}).sealed()

@@ -26,6 +26,7 @@ type Member struct {
 	Addr        string // of its gRPC server
 	Zone        string
 	Entry       uint64 // generation in which it became a member: its seniority
+	Room        uint32 // as in Fact
 }
 
 // Node returns the process that is the member.
@@ -106,6 +107,11 @@ func (v *View) hash() Name {
 	for _, m := range v.Members {
 		b = appendString(appendString(appendString(b, m.ID), m.Addr), m.Zone)
 		b = appendUint64(b, m.Incarnation, m.Entry)
+	}
+	for rank, m := range v.Members {
+		if m.Room > 0 {
+			b = appendUint64(b, uint64(rank), uint64(m.Room))
+		}
 	}
 	return sha256.Sum256(b)
 }

@@ -62,6 +62,9 @@ func appendMembers(b []byte, ms []Member) []byte {
 	for _, m := range ms {
 		b = binary.AppendUvarint(b, m.Entry)
 	}
+	for _, m := range ms {
+		b = binary.AppendUvarint(b, uint64(m.Room))
+	}
 	return b
 }
 
@@ -216,6 +219,9 @@ func (r *reader) members() []Member {
 	}
 	for i := range ms {
 		ms[i].Entry = r.number()
+	}
+	for i := range ms {
+		ms[i].Room = uint32(r.number())
 	}
 	return ms
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"fmt"
 	"runtime"
 	"runtime/debug"
 
@@ -47,7 +48,18 @@ func (a *agent) checkMemory() error {
 	if left := memlimit.Bytes() - data - a.task.Resident(a.cfg.Threads, max(world, 2)); left < max(64<<20, 3*a.task.StateBytes()) {
 		a.donor.EntryBytes = int(max(left, 1))
 	}
+	a.heldUnits = a.task.Room(a.cfg.Threads, world, data)
 	return a.task.CheckNodes(a.cfg.Threads, 1, world, data)
+}
+
+// logMemory says what the node does to stay within its memory.
+func (a *agent) logMemory() {
+	if a.heldUnits > 0 {
+		const text = "this node has memory for %d of the %d microbatches of a batch, so it cannot train alone"
+		a.log.Info(fmt.Sprintf(text, a.heldUnits, a.task.HeldUnits()))
+	} else if note := a.engine.MemoryNote(); note != "" {
+		a.log.Info(note)
+	}
 }
 
 // observerBytes returns the memory that the observers of epochs use while training continues, such as that of example answers.

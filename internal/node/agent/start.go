@@ -135,9 +135,7 @@ func (a *agent) start(s *step.State) error {
 	}
 	a.freeMemory()
 	a.engine = step.NewNodeEngine(a.task, a.cfg.Threads, a.plannedWorld(), a.observerBytes())
-	if note := a.engine.MemoryNote(); note != "" {
-		a.log.Info(note)
-	}
+	a.logMemory()
 	a.reads = a.newRetrier("read the data", isUnreadable)
 	a.engine.SetRetry(a.reads.retry)
 	a.engine.SetClock(func() time.Duration { return time.Since(a.started) })
@@ -161,7 +159,7 @@ func (a *agent) start(s *step.State) error {
 	a.self = a.newFact()
 	a.self.Trajectory, a.self.Transition, a.self.Step = a.task.Trajectory, s.Transition, s.Step
 	a.self.Scores, a.self.Data = a.cfg.Scoring != nil, a.firstDataCopy()
-	a.self.Founder = a.isFounder() || a.cfg.wasFounder
+	a.self.Founder, a.self.Room = a.isFounder() || a.cfg.wasFounder, uint32(a.heldUnits)
 	a.beginDataCopy()
 	expect, expectFor := a.expectation()
 	a.host = replica.NewHost(replica.HostConfig{

@@ -33,6 +33,7 @@
 //
 //	What happens in a training step?          generation.go, from begin to commit
 //	How do microbatches share statistics?     exchange.go
+//	What if no node can hold a whole batch?   room.go
 //	What happens when a node dies?            GroupDown and settle in generation.go, then internal/net/view
 //	What happens when a node hangs?           health.go
 //	How does a node join?                     learner.go and transfer.go; donor.go and partial.go on the other side

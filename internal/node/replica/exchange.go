@@ -11,8 +11,8 @@ import (
 // In an attempt with exchanges, a computation ends at each of them. The ranks then send each other their parts, as the
 // headers of an all-reduce, and the next computation continues with the sum:
 //
-//	Reduce of the gradient ──────────────────────────────────► Head
-//	  Compute ─► Reduce ─► Compute ─► Reduce ─► ... ─► Compute ─┘
+//	gradient    Reduce ...................................... Head
+//	exchanges   Compute ─► Reduce ─► Compute ─► ... ─► Compute
 //
 // So a failure within an exchange is a failure within an all-reduce, and is detected and handled in the same way. An
 // exchange is an express op, which runs beside the open all-reduce of the gradient, and overtakes its frames.

@@ -91,6 +91,7 @@ func (n *Node) install(now time.Time, in view.Install) {
 			n.health.falseAlarms++
 		}
 	}
+	g.capShares(n.task)
 	n.gen, n.entrance.leftOut = g, ""
 	n.ownShards()
 	n.emit(OpenGroup{in.View, in.Rank})
@@ -157,6 +158,9 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	micro := step.Microbatches(n.task, a)
 	if micro > 0 {
 		a.Order, g.ranges = g.assign(n.task, a, micro)
+	}
+	if step.HasExchanges(n.task, a) {
+		a.MachineUnits = g.unitsOnMachine()
 	}
 	if g.wantsSpotChecks(a) {
 		a.SpotChecks = g.drawSpotChecks(n.task, a)

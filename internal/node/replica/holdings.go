@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -60,7 +61,10 @@ func (n *Node) startingNodes() []view.Fact {
 }
 
 // tally counts the nodes that have each part of a run.
-type tally struct{ data, base, state, standby int }
+type tally struct {
+	data, base, state, standby int
+	room                       int64 // microbatches that they can hold
+}
 
 func (t tally) plus(h holding) tally {
 	count := func(is bool) int {
@@ -69,7 +73,10 @@ func (t tally) plus(h holding) tally {
 		}
 		return 0
 	}
-	return tally{t.data + count(h.Data), t.base + count(h.Base), t.state + count(h.State), t.standby + count(h.fact.Standby)}
+	return tally{
+		t.data + count(h.Data), t.base + count(h.Base), t.state + count(h.State), t.standby + count(h.fact.Standby),
+		t.room + int64(cmp.Or(h.fact.Room, math.MaxUint32)),
+	}
 }
 
 // judgeMachines sets MayTurnOff and Reason.
@@ -92,6 +99,8 @@ func (n *Node) judgeMachines(all []holding) {
 			h.Reason = "no other machine has all data"
 		case total.base-here.base < n.minNodes:
 			h.Reason = fmt.Sprintf("fewer than %d nodes (min_nodes) would remain", n.minNodes)
+		case total.room-here.room < int64(n.task.HeldUnits()):
+			h.Reason = "the other machines have too little memory for a batch"
 		}
 		h.MayTurnOff = h.Reason == ""
 	}

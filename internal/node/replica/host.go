@@ -105,12 +105,12 @@ func addTraffic(c *report.Counters, p wire.GroupProgress) {
 func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 	large := cfg.Large || cfg.Task.StateBytes() > step.LargeState
 	canRehearse := !large && !cfg.Task.Feed.Training // standby needs a copy of the state, and the samples of any step
-	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby && canRehearse
+	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby && canRehearse && cfg.Self.Room == 0
 	vc := view.DefaultConfig(cfg.Self)
 	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect
 	vc.ExpectFor = cmp.Or(cfg.ExpectFor, vc.ExpectFor)
 	vc.StateWait, vc.Earlier = max(cmp.Or(cfg.StateWait, vc.StateWait), 0), cfg.Earlier
-	vc.Await, vc.Follow = cfg.Await, true
+	vc.Await, vc.Follow, vc.Batch = cfg.Await, true, cfg.Task.HeldUnits()
 	n := NewNode(cfg.Task, s, large, vc, w.Now())
 	n.sums, n.evenPace, n.stays, n.donor.limits = cfg.Sums, cfg.Even, cfg.Stay, cfg.Donor.withDefaults(s)
 	n.base, n.entrance.inView = cfg.Base, cfg.CopyInView || large

@@ -248,6 +248,7 @@ func (n *Node) Tick(now time.Time, wires []Wire) {
 	}
 	n.donor.recent.forgetSilent(now)
 	n.announceReserve(now)
+	n.saveWithoutRoom(now)
 	if now.Sub(n.safety.checkedAt).Abs() >= checkSafetyEvery {
 		n.reportSafety(now)
 	}

@@ -194,9 +194,16 @@ func (n *Node) watchData(now time.Time, s Signs, passed time.Duration) (waits bo
 // saveWhileWaiting writes the last completed state. No audit can confirm it first, since spot checks need data too. So
 // the state does not become sound, and a rollback still returns to the last one that is.
 func (n *Node) saveWhileWaiting(now time.Time) {
+	if n.gen.isSaveable() {
+		n.saveUnconfirmed(now)
+	}
+}
+
+// saveUnconfirmed writes the state without an audit, unless it is saved or such a checkpoint is recent.
+func (n *Node) saveUnconfirmed(now time.Time) {
 	k := &n.snapshots
 	tooSoon := !k.savedWaiting.IsZero() && now.Sub(k.savedWaiting).Abs() < waitSaveGap
-	if k.writing || !n.isUnsaved() || tooSoon && !k.due || !n.gen.isSaveable() || n.exiting != nil {
+	if k.writing || !n.isUnsaved() || tooSoon && !k.due || n.exiting != nil {
 		return
 	}
 	source := n.state

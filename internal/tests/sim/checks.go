@@ -179,7 +179,8 @@ func (k *checks) opened(p *process, g *group) {
 	if v.Generation < p.generation || v.Generation == p.generation && bytes.Compare(name[:], p.viewName[:]) <= 0 {
 		k.fail("generation", "%s opens %s after generation %d, view %s", p.name(), viewText(v), p.generation, p.viewName)
 	}
-	if v.World()+k.c.standbysOutside(v) < k.c.opt.MinNodes && !k.c.finished(v) {
+	isBelowMinNodes := v.World()+k.c.standbysOutside(v) < k.c.opt.MinNodes && !k.c.opt.ShortOfMemory
+	if isBelowMinNodes && !k.c.finished(v) {
 		k.fail("members", "%s trains with %d nodes; min_nodes is %d", p.name(), v.World(), k.c.opt.MinNodes)
 	}
 	p.generation, p.viewName = v.Generation, name

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
 )
 
 // exchangeMessage is the message of a process whose computation has paused at an exchange. The hook may change it.
@@ -56,6 +57,26 @@ func (p *process) isSpotChecked(a *step.Attempt, microbatch int) bool {
 		return false
 	}
 	return slices.Contains(a.SpotChecks, microbatch) && (a.Dispute == nil || !step.HasExchanges(p.task, a))
+}
+
+// drawRoom returns the view.Fact.Room of a new process with Options.ShortOfMemory. In a random schedule, some can
+// hold a whole batch.
+func (p *process) drawRoom() uint32 {
+	if p.c.opt.Faults.Incidents > 0 && p.c.chance(0.2) {
+		return 0
+	}
+	return uint32((p.task.HeldUnits() + p.c.opt.MinNodes - 1) / p.c.opt.MinNodes)
+}
+
+// checkRoom fails if a process is to compute a larger part of a batch than it has memory for.
+func (p *process) checkRoom(a *step.Attempt, share shard.Range) {
+	if p.fact.Room == 0 || !step.HasExchanges(p.task, a) {
+		return
+	}
+	units, whole := step.Microbatches(p.task, a), p.task.HeldUnits()
+	if room := (int(p.fact.Room)*units + whole - 1) / whole; share.Len() > room {
+		p.c.checks.fail("memory", "%s gets %d microbatches, but has memory for %d", p.name(), share.Len(), room)
+	}
 }
 
 // abandonPasses ends the goroutines that the engines keep for their exchanges, after a schedule.

@@ -18,6 +18,7 @@ type Options struct {
 	Zones           int           // number of zones that the nodes are spread over; 0 means one
 	Nodes           int           // initial number of nodes
 	MinNodes        int           // 0 means 1
+	ShortOfMemory   bool          // most nodes can hold only their share among MinNodes, and none is told that number
 	Compute         time.Duration // maximum compute time of a third of a step, in the first phase
 	Faults          Faults
 	NoFailures      bool // nodes join and leave, and nothing fails

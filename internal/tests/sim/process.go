@@ -175,8 +175,12 @@ func (c *Cluster) startAfter(restarts replica.Restarts, data view.DataCopy, id s
 	if z := c.opt.Zones; z > 0 {
 		p.fact.Zone = fmt.Sprint("zone-", len(c.processes)%z)
 	}
+	minNodes := max(1, c.opt.MinNodes)
+	if c.opt.ShortOfMemory {
+		p.fact.Room, minNodes = p.drawRoom(), 1
+	}
 	p.host = replica.NewHost(replica.HostConfig{
-		Task: p.task, Self: p.fact, MinNodes: max(1, c.opt.MinNodes), Expect: expect, ExpectFor: 3 * time.Second, Donor: c.opt.Faults.Donors,
+		Task: p.task, Self: p.fact, MinNodes: minNodes, Expect: expect, ExpectFor: 3 * time.Second, Donor: c.opt.Faults.Donors,
 		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
 		Base: p.base(), Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store, StateWait: cmp.Or(c.opt.StateWait, stateWait),
 		OfferEpoch: p.epochOfferer(), Returned: restarts.Returns > 0, CanResume: p.task.Job.CanResume,
@@ -548,6 +552,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 	if p.computing {
 		p.c.checks.fail("overlap", "%s runs two computations at once", p.name())
 	}
+	p.checkRoom(a, r)
 	p.computing, p.rehearsing, p.computingSince = true, p.onStandby(), p.c.now
 	if p.hangNext {
 		p.blockedBy = "it is waiting for a disk"

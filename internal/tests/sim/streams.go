@@ -129,7 +129,8 @@ func (g *group) Start(op allreduce.Op) {
 	if g.orphaned || !g.p.emit(op) {
 		return
 	}
-	if g.seq = op.Seq; !op.Express {
+	g.seq = op.Seq
+	if !op.Express {
 		g.vec, g.out, g.short = op.Vec, op.Out, op.Short
 	}
 	if op.Short != nil {
