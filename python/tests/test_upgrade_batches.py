@@ -21,7 +21,7 @@ from keras import callbacks, layers
 
 BACKEND = keras.backend.backend()
 ARCHIVE = Path(__file__).parent / f"testdata/fits-2-batches{'' if BACKEND == 'jax' else '-' + BACKEND}.tar.gz"
-NAMES = ("padded", "mixed") if BACKEND == "jax" else ("float64", "interpolated")
+NAMES = ("padded", "mixed", "enlarged", "divided") if BACKEND == "jax" else ("float64", "interpolated")
 
 pytestmark = [pytest.mark.traced, pytest.mark.filterwarnings("ignore:.*shuffle")]
 
@@ -45,6 +45,11 @@ def train(name: str, directory: Path | None, on_epoch_end: Callable[..., Any] = 
     if name == "mixed":
         data = tf.data.Dataset.from_tensor_slices((x, x[:, 1])).shuffle(4).batch(4)
         return fit(stack((5,), layers.Dense(1)), data, **arguments)
+    if name == "enlarged":  # machines= planned a larger batch for layers, and only divided that of a traced step
+        optimizer = keras.optimizers.Adam(keras.optimizers.schedules.CosineDecay(0.01, 36))
+        return fit(stack((5,), layers.Dense(1), optimizer=optimizer), x, x[:, 1], 2, machines=3, **arguments)
+    if name == "divided":
+        return fit(stack((5,), layers.Dense(1), optimizer="nadam"), x, x[:, 1], 6, machines=3, **arguments)
     if name == "float64":  # the table lacks the optimizer
         return fit(stack((5,), layers.Dense(1), optimizer="nadam"), Rows(x.astype("float64") / 7), **arguments)
     if name == "interpolated":
