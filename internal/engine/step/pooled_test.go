@@ -178,7 +178,7 @@ func TestEachVariableOfAPooledStepHasARuleOrIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		variable int
 		change   change
-		want     float64 // the first element of the moving mean after one step of four batches
+		want     float64 // its first element after one update of four batches
 		refusal  string
 	}{
 		"a counter counts batches": {variable: movingMeanAt, want: -4,
@@ -193,12 +193,14 @@ func TestEachVariableOfAPooledStepHasARuleOrIsRefused(t *testing.T) {
 			change: func(b builder, old, x program.Value) program.Value {
 				return b.Concatenate(0, b.Slice(firstRow(b, x), 0, 0, 1), b.Slice(old, 0, 0, 4))
 			}},
-		"a maximum": {variable: totalAt, refusal: "metric/0 cannot be pooled, because it is a metric, but not a sum",
+		"a metric that is no sum sees each batch": {variable: totalAt,
+			want: float64(x[0]/8 + x[40]/4 + x[80]/2 + x[120]),
 			change: func(b builder, old, x program.Value) program.Value {
-				return b.Apply(program.Maximum, old, b.Reduce(program.Maximum, x, 0, 1))
+				half := b.Apply(program.Divide, old, b.Scalar(program.Float32, 2))
+				return b.Apply(program.Add, half, b.Reshape(b.Slice(firstRow(b, x), 0, 0, 1)))
 			}},
 	} {
-		tr := testjobs.Traced{Pooled: 4, Epochs: 1, More: "shuffle: none", Edit: withChange(c.variable, c.change)}
+		tr := testjobs.Traced{Pooled: 5, Epochs: 1, More: "shuffle: none", Edit: withChange(c.variable, c.change)}
 		task, err := openTraced(t, tr)
 		if c.refusal != "" {
 			if err == nil || !strings.Contains(err.Error(), c.refusal) {
@@ -206,7 +208,8 @@ func TestEachVariableOfAPooledStepHasARuleOrIsRefused(t *testing.T) {
 			}
 			continue
 		}
-		params := must(Fit(t.Context(), must(task, err)(t), 1, nil))(t).Params
-		expectClose(t, name, params[15:16], []float64{c.want})
+		fitted := must(Fit(t.Context(), must(task, err)(t), 1, nil))(t)
+		got := map[int]float32{movingMeanAt: fitted.Params[15], totalAt: float32(fitted.History[0].Train[0])}
+		expectClose(t, name, []float32{got[c.variable]}, []float64{c.want})
 	}
 }

@@ -169,11 +169,14 @@ func (p *pooler) mean(v value, name string) value {
 }
 
 // first returns the value that the first batch has.
-func (p *pooler) first(v value, name string) value {
-	dims := p.to.shapes[v].Dims
-	slice := program.Op{Code: program.Slice, Args: []value{p.gather(v, name)}}
-	slice.Results = p.to.like(v, append([]int{1}, dims...))
-	for _, dim := range slice.Results[0].Dims {
+func (p *pooler) first(v value, name string) value { return p.ofBatch(p.gather(v, name), 0) }
+
+// ofBatch returns one batch's part of the result of gather.
+func (p *pooler) ofBatch(all value, batch int) value {
+	dims := p.to.shapes[all].Dims[1:]
+	slice := program.Op{Code: program.Slice, Args: []value{all}, Results: p.to.like(all, append([]int{1}, dims...))}
+	slice.Ranges = []program.Range{{Start: batch, Limit: batch + 1, Stride: 1}}
+	for _, dim := range dims {
 		slice.Ranges = append(slice.Ranges, program.Range{Limit: dim, Stride: 1})
 	}
 	return p.emit(p.to.reshape(p.emit(slice), dims...))

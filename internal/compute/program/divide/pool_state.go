@@ -13,16 +13,17 @@ import (
 //	the variable                               its next value
 //	is a seed                                  that of the first batch
 //	is a metric or a weight that is a sum      the old value, and what each batch adds to it
+//	is another metric that reads itself        as if the batches came one after the other: see pool_metrics.go
 //	is equal for all batches                   that value, as for an optimizer's variables
 //	is a float that a formula computes         the mean, as for the moving statistics of a normalization
 //
-// Any other variable is an error. It may be a queue of samples, the state of a recurrent layer, or a metric that is no
-// sum, and a mean of those would be wrong without a sign.
+// Any other variable is an error. It may be a queue of samples or the state of a recurrent layer, and a mean of those
+// would be wrong without a sign.
 
 // nextState returns the shared next value of each variable.
 func (p *pooler) nextState() ([]value, error) {
 	sums, readsMetric := p.findSums(), p.dependents(func(i int) bool { return p.State[i].Role == program.Metric })
-	next := make([]value, len(p.State))
+	next, replayed := make([]value, len(p.State)), none
 	for i, v := range p.State {
 		old, output := value(i), p.from.Outputs[i]
 		own := p.own[output]
@@ -34,7 +35,7 @@ func (p *pooler) nextState() ([]value, error) {
 		case isSum:
 			next[i] = p.accumulated(old, terms, v.Name)
 		case v.Role == program.Metric && readsMetric[output]:
-			return nil, p.noRule(i, "it is a metric, but not a sum over the batches")
+			replayed = i
 		case !p.isLocal(own):
 			next[i] = own
 		case !v.Shape.Type.IsFloat() || !p.isFormula(output):
@@ -43,6 +44,9 @@ func (p *pooler) nextState() ([]value, error) {
 			change := p.mean(p.emit(p.to.apply(program.Subtract, own, old)), v.Name)
 			next[i] = p.emit(p.to.apply(program.Add, old, change))
 		}
+	}
+	if replayed != none && !p.replayMetrics(next, readsMetric) {
+		return nil, p.noRule(replayed, "it is a metric that is no sum, and it needs too much of each batch")
 	}
 	return next, nil
 }

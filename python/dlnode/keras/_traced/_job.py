@@ -343,7 +343,7 @@ class Tracing(Converted):
         try:
             plan = plan_step(directory, self._file(), f"--machines={pooling.batches}", sizing.link_flag)
         except TranslationError as error:
-            labels = {entry.name: entry.label for entry in self.captured.state.entries}
+            labels = {e.name: getattr(e.variable, "path", e.label) for e in self.captured.state.entries}
             cause = re.sub(r"\w+/\d+", lambda name: labels.get(name[0], name[0]), error.parts[0].rpartition(": ")[2])
             raise TranslationError(f"machines=: {cause}. Remove machines=") from None
         used = self.captured.tracer.origins.optimizers
