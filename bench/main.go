@@ -35,7 +35,8 @@ type command interface {
 var commands = []command{
 	results.Command,
 	training.Command, lora.Command, memory.Command, cores.Command, latency.Command,
-	cluster.Command, cluster.FirstJob, cluster.Torch, cluster.AllReduce, cluster.Steps, nodes.Command, nodes.Recovery,
+	cluster.Command, cluster.Keras, cluster.FirstJob, cluster.Torch, cluster.AllReduce, cluster.Steps,
+	nodes.Command, nodes.Recovery,
 	allreduce.Command, allreduce.Schedules,
 	pretrained.Probabilities, pretrained.Answers, pretrained.Sample,
 }

@@ -1,9 +1,11 @@
 // Package cluster measures real nodes in a scale model of a cluster: N machines of 8 cores on a switch.
 //
-// A node is `dlnode run` with one thread, in a network namespace and a cgroup that gives it a share of a CPU. If 0.2 CPUs stand
-// for 8 cores, the model is 40 times slower than the machines. So its links are 40 times slower, their latency is 40 times
-// longer, and the nodes' clock runs 40 times slower, with all their timeouts. The times in the nodes' journals are then those of
-// the machines. ../README.md says what the model leaves out.
+// A node is `dlnode run` with one thread, in a network namespace and a cgroup that gives it a share of a CPU. Package
+// cores estimates the gain of a machine: how many times as fast as one thread its cores compute its part of a step.
+//
+// If 0.2 CPUs stand for a gain of 6, the model is 30 times slower than the machines. So its links are 30 times slower,
+// their latency is 30 times longer, and the nodes' clock runs 30 times slower, with all their timeouts. The times in
+// the nodes' journals are then those of the machines. ../README.md says what the model leaves out.
 package cluster
 
 import (
@@ -18,6 +20,7 @@ import (
 
 	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/job"
 )
 
 // Command compares a cluster with one of its machines.
@@ -25,9 +28,7 @@ var Command = harness.Command[Comparison]{
 	Name: "cluster", Args: "JOB", Summary: "a job on a scale model of several machines beside one machine (needs root)",
 	Flags: func(flags *flag.FlagSet) harness.Measure[Comparison] {
 		c := &comparer{job: setFlag(flags), oneFields: jobFile{}}
-		flags.Var(c.oneFields, "set-alone", "like -set, but `fields` of one machine only; with another batch size, its steps are converted to the same samples")
-		c.bench.flags(flags)
-		c.model.flags(flags)
+		c.flags(flags)
 		harness.List(flags, &c.steps, "steps", "", "show the time of the run at these `steps` (default its last)", func(s string) (uint64, error) {
 			return strconv.ParseUint(s, 10, 64)
 		})
@@ -43,77 +44,157 @@ var Command = harness.Command[Comparison]{
 type comparer struct {
 	bench
 	model
-	mode           string
-	job, oneFields jobFile
-	kill           uint64
-	steps          []uint64 // at which the time of the run is shown
+	mode        string
+	job, oneJob jobFile // of the cluster, and of one machine
+	oneFields   jobFile // replace those of oneJob
+	oneGain     float64 // as model.gain
+	oneCopies   int     // machines that measure oneJob at the same time; 0 is all
+	kill        uint64
+	steps       []uint64 // at which the time of the run is shown
 
 	task   *step.Task
 	one    window // of one machine without sync
 	result Comparison
 }
 
+// flags defines the flags that all comparisons have.
+func (c *comparer) flags(flags *flag.FlagSet) {
+	c.bench.flags(flags)
+	c.model.flags(flags)
+	flags.Var(c.oneFields, "set-alone", "top-level `fields` of one machine's job; "+
+		"with another batch size, its steps are converted to the same samples")
+	flags.Float64Var(&c.oneGain, "gain-alone", 0, "like -gain, for one machine")
+	flags.IntVar(&c.oneCopies, "copies", 0, "`number` of nodes that measure one machine at once (default -machines)")
+}
+
+func (c *comparer) modes() map[string]func(context.Context) error {
+	return map[string]func(context.Context) error{
+		"window": c.window, "whole": c.whole, "standby": c.free,
+		"alone": c.onlyAlone, "together": c.window, "start": c.start,
+	}
+}
+
+// resolve checks the flags.
+func (c *comparer) resolve() error {
+	switch {
+	case c.modes()[c.mode] == nil || slices.Contains(c.steps, 0):
+		return errors.New("-mode must be window, whole, standby, alone, together or start, and -steps at least 1")
+	case c.kill > 0 && (c.mode != "whole" || c.machines < 2):
+		return errors.New("-kill needs -mode whole and at least two machines")
+	case c.mode == "start" && !c.tls:
+		return errors.New("-mode start needs TLS, since the machines join with a secret")
+	case c.oneGain < 0 || c.oneCopies < 0 || c.oneCopies > c.machines:
+		return errors.New("-gain-alone must be above 0, and -copies 1 to -machines")
+	}
+	return c.model.resolve()
+}
+
 func (c *comparer) compare(ctx context.Context, env *harness.Env) (_ Comparison, err error) {
-	modes := map[string]func(context.Context) error{"window": c.window, "whole": c.whole, "standby": c.free, "alone": c.onlyAlone, "together": c.window, "start": c.start}
-	if modes[c.mode] == nil || slices.Contains(c.steps, 0) {
-		return c.result, errors.New("-mode must be window, whole, standby, alone, together or start, and -steps at least 1")
-	}
-	if c.kill > 0 && (c.mode != "whole" || c.machines < 2) {
-		return c.result, errors.New("-kill needs -mode whole and at least two machines")
-	}
-	if c.mode == "start" && !c.tls {
-		return c.result, errors.New("-mode start needs TLS, since the machines join with a secret")
-	}
 	if err := c.resolve(); err != nil {
 		return c.result, err
 	}
 	if c.job, err = readJob(env.Args[0], c.job); err != nil {
 		return c.result, err
 	}
-	if c.task, err = c.job.task(ctx); err != nil {
+	c.oneJob = c.job.without("sync")
+	if err := c.prepare(ctx, env); err != nil {
 		return c.result, err
+	}
+	err = c.compareJobs(ctx)
+	return c.result, err
+}
+
+// compareJobs measures job and oneJob, whose data is stored.
+func (c *comparer) compareJobs(ctx context.Context) (err error) {
+	c.oneJob = maps.Clone(c.oneJob)
+	maps.Copy(c.oneJob, c.oneFields)
+	if c.task, err = c.job.task(ctx); err != nil {
+		return err
 	}
 	if len(c.steps) == 0 {
 		c.steps = []uint64{c.task.TotalSteps()}
 	}
 	if last := slices.Max(c.steps); last > c.task.TotalSteps() {
-		return c.result, fmt.Errorf("-steps has %d, but the job ends with step %d", last, c.task.TotalSteps())
+		return fmt.Errorf("-steps has %d, but the job ends with step %d", last, c.task.TotalSteps())
 	}
-	if err := c.prepare(ctx, env); err != nil {
-		return c.result, err
+	if err := c.measureGains(ctx, side{job: c.oneJob}, side{job: c.job}); err != nil {
+		return err
 	}
-	c.result.Speeds = c.speeds()
-	c.note("%v.", c.model)
-	c.note("%s: global batch %d, %d steps an epoch, %s.", c.task.Job.Name, c.task.Job.Batch.Global, c.task.StepsPerEpoch(), syncText(c.task.Job))
-	if c.mode != "start" && c.mode != "together" {
+	c.describeSetting(c.task.Job)
+	if c.hasBaseline() {
 		if err := c.measureOne(ctx); err != nil {
-			return c.result, fmt.Errorf("one machine: %w", err)
+			return fmt.Errorf("one machine: %w", err)
 		}
 	}
-	err = modes[c.mode](ctx)
-	return c.result, err
+	return c.modes()[c.mode](ctx)
+}
+
+func (c *comparer) hasBaseline() bool { return c.mode != "start" && c.mode != "together" }
+
+// measureGains finds the gains that the flags have not given, for the sides that the mode measures.
+func (c *comparer) measureGains(ctx context.Context, one, many side) error {
+	rounds := 3
+	if c.brief {
+		rounds = 2
+	}
+	if c.hasBaseline() {
+		m := c.oneModel().copies(1)
+		about, err := m.measureGain(ctx, one, rounds)
+		if err != nil {
+			return err
+		}
+		c.oneGain = m.gain
+		c.note("One machine %s.", about)
+	}
+	if c.mode != "alone" {
+		about, err := c.measureGain(ctx, many, rounds)
+		if err != nil {
+			return err
+		}
+		c.note("A machine of the cluster, with its share, %s.", about)
+	}
+	c.result.Gains = Gains{c.oneGain, c.gain}
+	return nil
+}
+
+func (c *comparer) describeSetting(j *job.Job) {
+	c.result.Speeds = c.speeds()
+	if c.mode == "alone" {
+		c.note("%v.", c.oneModel())
+	} else {
+		c.note("%v.", c.model)
+	}
+	c.note("%s: global batch %d, microbatch %d, %s.", j.Name, j.Batch.Global, j.Batch.Microbatch, syncText(j))
+}
+
+// oneModel returns the model in which one machine is measured.
+func (c *comparer) oneModel() model {
+	m := c.model
+	if c.oneCopies > 0 {
+		m = m.copies(c.oneCopies)
+	}
+	m.gain = c.oneGain
+	return m
 }
 
 // measureOne measures one machine. Its step stands for as many samples as a step of the cluster.
 func (c *comparer) measureOne(ctx context.Context) error {
-	j, err := c.baseline().parse()
+	j, err := c.oneJob.parse()
 	if err != nil {
 		return err
 	}
-	if c.one, err = c.alone(ctx, c.model, c.baseline()); err != nil {
+	if c.one, err = c.alone(ctx, c.oneModel(), c.oneJob); err != nil {
 		return err
 	}
-	c.one.step = c.one.step * time.Duration(c.task.Job.Batch.Global) / time.Duration(j.Batch.Global)
+	c.one.step = forSamples(c.one.step, j, c.task.Job)
 	c.result.Step.One, c.result.Evaluation.One = c.one.step, c.one.evaluation
 	c.note("One machine without sync, global batch %d: %s.", j.Batch.Global, describe(c.one.full))
 	return nil
 }
 
-// baseline returns the job of one machine.
-func (c *comparer) baseline() jobFile {
-	f := c.job.without("sync")
-	maps.Copy(f, c.oneFields)
-	return f
+// forSamples converts the time of a step of one job to the number of samples in a step of another.
+func forSamples(took time.Duration, of, to *job.Job) time.Duration {
+	return took * time.Duration(to.Batch.Global) / time.Duration(of.Batch.Global)
 }
 
 func (c *comparer) note(format string, args ...any) {
@@ -140,7 +221,7 @@ func (c *comparer) window(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.note("Cluster: %s.", describe(w.full))
+	c.note("Cluster: %s. Busy: %s.", describe(w.full), w.busy)
 	if len(w.short) > 0 {
 		c.note("Before these, %s. So a step takes %s, and a round adds %s.", describe(w.short), short(w.step), short(w.overhead))
 	}

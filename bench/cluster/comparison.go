@@ -13,6 +13,7 @@ import (
 type Comparison struct {
 	Notes               []string // what was measured
 	Speeds              float64  // sum of the machines' speeds
+	Gains               Gains    // zero without scaling
 	Step, Evaluation    Times    // measured; a step of the cluster has its share of the end of a full round
 	Start               Times    // from the first command until all machines have the model and the data
 	Base, End           Times    // of a whole run: the validation of the base; from the last step until the run is finished

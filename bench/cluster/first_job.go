@@ -95,13 +95,10 @@ func (f *firstJobs) measure(ctx context.Context, env *harness.Env) (r FirstJobs,
 // oneOnEachCPU returns a model for machines that train apart. They keep this computer as busy as the cluster does, but
 // finish sooner, since they are fewer.
 func (m model) oneOnEachCPU() model {
-	machines := min(m.machines, runtime.NumCPU())
 	if !m.scaled() {
-		machines = 1
+		return m.copies(1)
 	}
-	m.share = min(1, m.share*float64(m.machines)/float64(machines))
-	m.machines, m.slow, m.latency = machines, 1, 0
-	return m
+	return m.copies(min(m.machines, runtime.NumCPU()))
 }
 
 // run writes a job with further flags of dlnode init, and measures a trial of it.

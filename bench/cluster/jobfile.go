@@ -68,6 +68,17 @@ func (f jobFile) endless(epochSteps int) jobFile {
 	return f.without("early_stopping").with("steps_per_epoch", epochSteps).with("epochs", 100_000)
 }
 
+// share returns a job whose step is that of one among some machines, if the fields can say that. j is the parsed f.
+func (f jobFile) share(j *job.Job, machines int) (_ jobFile, ok bool) {
+	micro := j.Batch.Microbatch
+	if micro == 0 || j.Sync != nil || j.Program != nil || j.Feed != nil {
+		return nil, false
+	}
+	units := (j.Batch.Global + micro*machines - 1) / (micro * machines)
+	f = maps.Clone(f)
+	return f, f.Set(fmt.Sprintf("batch: {global: %d, microbatch: %d}", min(units*micro, j.Batch.Global), micro)) == nil
+}
+
 func (f jobFile) write(path string) error {
 	text, err := yaml.Marshal(f)
 	if err != nil {

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"time"
 
@@ -14,7 +16,7 @@ type machines struct {
 	model
 	dir       string // for the processes' files
 	network   *rig.Network
-	groups    []*rig.Cgroup // by node; none without scaling
+	groups    []*rig.Cgroup // by node
 	processes []*rig.Process
 	open      harness.Closers
 }
@@ -27,16 +29,20 @@ func withMachines(m model, dir string, use func(*machines) error) (err error) {
 	if s.dir, err = os.MkdirTemp(dir, "run-"); err != nil {
 		return err
 	}
-	if s.network, err = rig.NewNetwork(rig.NetworkConfig{Nodes: m.machines, Stretch: m.stretch()}); err != nil {
+	network := rig.NetworkConfig{Nodes: m.machines, Stretch: m.stretch()}
+	if m.hasClient {
+		network.Nodes++
+	}
+	if s.network, err = rig.NewNetwork(network); err != nil {
 		return err
 	}
 	s.open = append(s.open, s.network)
-	for i := 0; m.scaled() && i < m.machines; i++ {
-		g, err := rig.NewCgroup()
+	for range m.machines {
+		g, err := s.newGroup()
 		if err != nil {
 			return err
 		}
-		s.groups, s.open = append(s.groups, g), append(s.open, g)
+		s.groups = append(s.groups, g)
 	}
 	unlimited := m.realLink()
 	unlimited.Rate = 0 // but with its burst, from which a connection takes its packet size
@@ -46,23 +52,45 @@ func withMachines(m model, dir string, use func(*machines) error) (err error) {
 	return use(s)
 }
 
+// newGroup returns a cgroup that is removed with the machines, and so are its processes.
+func (s *machines) newGroup() (*rig.Cgroup, error) {
+	g, err := rig.NewCgroup()
+	if err == nil {
+		s.open = append(s.open, killingGroup{g})
+	}
+	return g, err
+}
+
+// killingGroup is a cgroup whose Close ends its processes.
+type killingGroup struct{ *rig.Cgroup }
+
+func (g killingGroup) Close() error { return errors.Join(g.Kill(), g.Cgroup.Close()) }
+
 // limit applies the quotas and the rate of the links.
-func (s *machines) limit() error {
-	for i, g := range s.groups {
-		if err := g.LimitCPU(s.share*s.speed(i), s.period()); err != nil {
+func (s *machines) limit() error { return errors.Join(s.limitNodes(), s.network.SetAll(s.realLink())) }
+
+// limitNodes applies the quotas.
+func (s *machines) limitNodes() error {
+	for i := 0; s.scaled() && i < s.machines; i++ {
+		if err := s.groups[i].LimitCPU(s.share*s.speed(i), s.period()); err != nil {
 			return err
 		}
 	}
-	return s.network.SetAll(s.realLink())
+	return nil
 }
 
-// inGroup returns the command that runs a program in the cgroup of a node, if it has one.
-func (s *machines) inGroup(node int) []string {
+// nodeEnv returns the variables that slow a node's clock, and give its rounds their full length from a step on.
+func (s *machines) nodeEnv(fullRoundsFrom uint64) []string {
+	env := []string{fmt.Sprint("BENCH_FULL_ROUNDS_FROM=", fullRoundsFrom)}
 	if !s.scaled() {
-		return nil
+		return env
 	}
-	return s.groups[node].Exec()
+	stretch := fmt.Sprintf("BENCH_CLOCK_STRETCH=%.0f", 1000*s.stretch())
+	return append(env, stretch, fmt.Sprint("BENCH_CLOCK_ORIGIN=", time.Now().UnixNano()))
 }
+
+// inGroup returns the command that runs a program in the cgroup of a node.
+func (s *machines) inGroup(node int) []string { return s.groups[node].Exec() }
 
 // watch adds the process that a Start has returned.
 func (s *machines) watch(p *rig.Process, err error) error {

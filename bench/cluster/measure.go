@@ -67,6 +67,7 @@ type window struct {
 	warmUp      []span
 	short, full []span // updates: rounds as at the beginning of a run, and those that follow
 	evaluations []span
+	busy        string // as in timeline
 }
 
 // windowPlan says which steps of a run are measured.
@@ -109,7 +110,7 @@ func (b *bench) plan(t *trial, warmUp, short int) (p windowPlan, err error) {
 	if !p.evaluates {
 		epochSteps += 1000 * length
 	}
-	t.job, t.fullRoundsFrom = t.job.endless(epochSteps), p.shortTo
+	t.job, t.fullRoundsFrom, t.measuredFrom = t.job.endless(epochSteps), p.shortTo, p.fullFrom
 	t.enough = func(l *timeline) bool {
 		w := p.cut(l)
 		return b.filled(t.model, w.full) && (!p.evaluates || len(w.evaluations) > 0)
@@ -147,7 +148,7 @@ func (b *bench) measure(ctx context.Context, t trial, warmUp, short int) (all wi
 			return all, err
 		}
 	}
-	all.cost = fit(updates, all.evaluations)
+	all.cost, all.busy = fit(updates, all.evaluations), timelines[0].busy
 	if b.brief { // a few rounds of nearly equal length can't tell a round's overhead from its steps
 		all.step, all.overhead = perStep(updates), 0
 	}
@@ -183,7 +184,9 @@ func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
 			return window{}, err
 		}
 	}
-	w, err := b.measure(ctx, trial{model: m, job: f, apart: true}, warmUpAlone, 0)
+	each := *b // the machines' windows are joined
+	each.updates = max(min(b.updates, 2), (b.updates+m.machines-1)/m.machines)
+	w, err := each.measure(ctx, trial{model: m, job: f, apart: true}, warmUpAlone, 0)
 	w.evaluation *= time.Duration(m.machines)
 	return w, err
 }

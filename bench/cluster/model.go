@@ -19,6 +19,7 @@ import (
 type model struct {
 	machines int
 	cores    int           // of each machine
+	gain     float64       // speed of a machine over that of one thread; 0 if it is not known yet, which counts as cores
 	slow     float64       // speed of the last machine; that of the others is 1
 	link     rate          // of each machine, in each direction
 	latency  time.Duration // from one machine to another, one way
@@ -27,6 +28,8 @@ type model struct {
 	unscaled bool          // set by the flag; see share
 	burst    int           // frames that may exceed the rate limit; see realLink for 0
 	tls      bool          // the nodes have a secret
+
+	hasClient bool // the network has a further machine, after the others: see client.go
 }
 
 func (m *model) flags(flags *flag.FlagSet) {
@@ -41,6 +44,8 @@ func (m *model) flags(flags *flag.FlagSet) {
 func (m *model) machineFlags(flags *flag.FlagSet) {
 	flags.IntVar(&m.machines, "machines", 8, "number of machines")
 	flags.IntVar(&m.cores, "cores", 8, "cores of each machine")
+	const usage = "`speedup` of a machine from its cores (default: measured by cluster and cluster-keras, else -cores)"
+	flags.Float64Var(&m.gain, "gain", 0, usage)
 	flags.Float64Var(&m.slow, "slow", 1, "speed of the last machine, such as 0.5")
 	flags.Float64Var(&m.share, "share", 0, "share of a CPU that stands for a machine (default what leaves a fifth of each CPU free)")
 	flags.DurationVar(&m.quota, "quota", 4*time.Millisecond, "CPU time of a node in each period of its quota")
@@ -61,6 +66,8 @@ func (m *model) resolve() error {
 		return errors.New("-machines must be 1 to 250")
 	case m.cores < 1 || m.latency < 0:
 		return errors.New("-cores must be at least 1, and -latency at least 0")
+	case m.gain < 0:
+		return errors.New("-gain must be above 0")
 	case m.burst != 0 && m.burst < 4:
 		return errors.New("-burst must be at least 4")
 	case m.slow <= 0 || m.slow > 1:
@@ -84,7 +91,19 @@ func (m model) stretch() float64 {
 	if !m.scaled() {
 		return 1
 	}
-	return float64(m.cores) / m.share
+	return m.speedup() / m.share
+}
+
+// speedup returns how many times as fast as one thread a machine of speed 1 is.
+func (m model) speedup() float64 { return cmp.Or(m.gain, float64(m.cores)) }
+
+// copies returns a model of n machines of speed 1, which train apart. If they are fewer than before, each has a larger
+// share of this computer, and so they finish sooner.
+func (m model) copies(n int) model {
+	const most = 0.8 // of a CPU, as in resolve
+	m.share = max(m.share, min(most, m.share*float64(m.machines)/float64(n)))
+	m.machines, m.slow, m.latency = n, 1, 0
+	return m
 }
 
 // real returns how long a time of the machines lasts on this computer.
@@ -135,8 +154,10 @@ func (m model) String() string {
 	if m.slow != 1 {
 		link += fmt.Sprintf(", one machine at %g of the speed", m.slow)
 	}
-	return fmt.Sprintf("Scale model of %d machines of %d cores on %s (%.3g CPUs a node, so %.3g times slower; the quota's period stands for %.2g ms)",
-		m.machines, m.cores, link, m.share, m.stretch(), m.period().Seconds()*1000/m.stretch())
+	const text = "Scale model of %d machines of %d cores, each as fast as %.3g threads, on %s " +
+		"(%.3g CPUs a node, so %.3g times slower; the quota's period stands for %.2g ms)"
+	period := m.period().Seconds() * 1000 / m.stretch()
+	return fmt.Sprintf(text, m.machines, m.cores, m.speedup(), link, m.share, m.stretch(), period)
 }
 
 // rate is the speed of a link in bits a second. It is a flag.Value.

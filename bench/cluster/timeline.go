@@ -28,6 +28,7 @@ type timeline struct {
 	changes  []change  // by state version
 	epochs   []journal.Record
 	finished bool
+	busy     string // see meter.shares
 }
 
 func (t *timeline) add(r *journal.Record) {

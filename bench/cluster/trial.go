@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -25,6 +24,7 @@ type trial struct {
 	fullRoundsFrom uint64 // see overlay/ramp.go.txt
 	kill           uint64 // the step after which the first machine is killed; 0 means never
 	enough         func(*timeline) bool
+	measuredFrom   uint64 // the step after which timeline.busy is measured
 
 	env [][]string // further variables of each node; may be nil
 }
@@ -43,11 +43,15 @@ func (b *bench) train(ctx context.Context, t trial) ([]timeline, error) {
 		if err != nil {
 			return err
 		}
-		return s.await(ctx, func() (bool, error) {
+		m := newMeter(s)
+		err = s.await(ctx, func() (bool, error) {
 			for i, tail := range tails {
 				if err := tail.Next(timelines[i%len(timelines)].add); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					return false, err
 				}
+			}
+			if err := m.beginAfter(&timelines[0], t.measuredFrom); err != nil {
+				return false, err
 			}
 			if first := s.processes[0]; t.kill > 0 && first.Running() && len(spansOf(timelines[0].spans(), step.Update, t.kill-1)) > 0 {
 				if _, err := first.Kill(); err != nil {
@@ -56,15 +60,16 @@ func (b *bench) train(ctx context.Context, t trial) ([]timeline, error) {
 			}
 			return !slices.ContainsFunc(timelines, func(l timeline) bool { return !l.finished && !t.enough(&l) }), nil
 		})
+		if err == nil {
+			timelines[0].busy, err = m.shares()
+		}
+		return err
 	})
 }
 
 // startNodes starts the nodes and returns their journals.
 func (b *bench) startNodes(s *machines, t trial) (tails []*journal.Tail, err error) {
-	env := []string{fmt.Sprint("BENCH_FULL_ROUNDS_FROM=", t.fullRoundsFrom)}
-	if t.scaled() {
-		env = append(env, fmt.Sprintf("BENCH_CLOCK_STRETCH=%.0f", 1000*t.stretch()), fmt.Sprint("BENCH_CLOCK_ORIGIN=", time.Now().UnixNano()))
-	}
+	env := s.nodeEnv(t.fullRoundsFrom)
 	if t.cold {
 		env = append(env, "DLNODE_DATA="+filepath.Join(s.dir, "data"))
 	}

@@ -47,6 +47,7 @@ var Command = harness.Command[Result]{
 type Config struct {
 	Cores       []int
 	Units       int           // of work, that the machine computes in a step
+	Machines    int           // if not 0, Units is the largest share that one among so many gets
 	Rounds      int           // repetitions
 	Duration    time.Duration // for which real threads repeat the microbatches at least
 	Checkpoints string        // the directory that has the first batches of a feed, in feed/

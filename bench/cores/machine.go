@@ -15,7 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/team"
 )
 
-// machine is a step.Helpers that divides loops as a real team does, computes their parts one after another, and times them.
+// machine is a step.Helpers that divides loops as a real team does, and times their parts one after another.
 type machine struct {
 	policy  *team.Team // only decides how many threads a loop gets
 	scratch kernel.Scratch
@@ -73,7 +73,9 @@ func (m *machine) Run(_ *kernel.Scratch, threads, parts int, do func(s *kernel.S
 	}
 }
 
-var dividers = regexp.MustCompile(`bench/cores\.|\.(Share|ShareLines|sharePatches|Dynamic|Threads|divide|pass|apply2?|inPieces|ParallelFor)(\[|$)`)
+var dividers = regexp.MustCompile(
+	`bench/cores\.|\.(Share|ShareLines|sharePatches|Dynamic|Threads|divide|pass|apply2?|inPieces)(\[|$)`,
+)
 
 // caller returns the name of the function that has begun the current loop.
 func caller() string {

@@ -37,6 +37,9 @@ func (s *stopwatch) open(ctx context.Context, threads int) error {
 		step.SetFeed(run, func(n uint64) (*batches.Batch, error) { return store.Batch(n, s.task.FeedLayout()) })
 	}
 	first, err := run.Compute(ctx)
+	if s.Machines > 0 {
+		s.Units = (first.Microbatches + s.Machines - 1) / s.Machines
+	}
 	if err == nil && s.Units > first.Microbatches {
 		return fmt.Errorf("-units %d: a step of the job has only %d", s.Units, first.Microbatches)
 	}

@@ -124,7 +124,8 @@ func (r *runner) peerSteps(ctx context.Context) (*table.Table, error) {
 		if err != nil {
 			return nil, err
 		}
-		torch, err := measure(ctx, r, e.name+"-torch", cluster.Torch, "-python", r.python, e.clusterJob())
+		torch, err := measure(ctx, r, e.name+"-torch", cluster.Torch,
+			"-python", r.python, "-gain", fmt.Sprint(eight.Gains.Cluster), e.clusterJob())
 		if err != nil {
 			return nil, err
 		}

@@ -225,10 +225,10 @@ def transformer() -> Network:
     return _classifier(_integers(50, 10), layers.Embedding(50, 16), encoder, layers.GlobalAveragePooling1D())
 
 
-def application(build: Callable[..., Any]) -> Network:
+def application(build: Callable[..., Any], size: int = 96) -> Network:
     """Return a classifier on a network of keras.applications. Unlike the others, it is translated."""
-    base = build(include_top=False, weights=None, input_shape=(96, 96, 3), pooling="avg")
-    return _binary(keras.Sequential([keras.Input((96, 96, 3)), base, layers.Dense(1, "sigmoid")]))
+    base = build(include_top=False, weights=None, input_shape=(size, size, 3), pooling="avg")
+    return _binary(keras.Sequential([keras.Input((size, size, 3)), base, layers.Dense(1, "sigmoid")]))
 
 
 _ALL = unet_dice, vit, conv3d, pooled_lstm, mlp, cnn, dice, vae, gan, triplet, embedding_lstm, transformer

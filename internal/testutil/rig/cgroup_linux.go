@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -128,6 +130,48 @@ func (g *Cgroup) read(file, fileV2 string) (int64, error) {
 	}
 	n, err := readNumber(filepath.Join(g.memory, file), "", 0)
 	return int64(n), err
+}
+
+// threads returns the IDs of the group's threads.
+func (g *Cgroup) threads() (ids []int, err error) {
+	list := "tasks"
+	if g.v2() {
+		list = "cgroup.threads"
+	}
+	text, err := os.ReadFile(filepath.Join(g.cpu, list))
+	for word := range strings.FieldsSeq(string(text)) {
+		if id, err := strconv.Atoi(word); err == nil && id > 0 { // 0 is a thread of another PID namespace
+			ids = append(ids, id)
+		}
+	}
+	return ids, err
+}
+
+// CPUTime returns the time for which the group's present threads have run.
+func (g *Cgroup) CPUTime() (sum time.Duration, err error) {
+	ids, err := g.threads()
+	for _, id := range ids {
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/schedstat", id)) // the thread may have ended
+		var ran time.Duration
+		if _, err := fmt.Sscan(string(text), &ran); err == nil {
+			sum += ran
+		}
+	}
+	return sum, err
+}
+
+// Kill ends all processes of the group, also those that have left their parents, and waits until they are gone.
+func (g *Cgroup) Kill() error {
+	for began := time.Now(); time.Since(began) < Timeout; time.Sleep(10 * time.Millisecond) {
+		ids, err := g.threads()
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		for _, id := range ids {
+			_ = syscall.Kill(id, syscall.SIGKILL) // it may have ended
+		}
+	}
+	return errors.New("the processes of a cgroup do not end after SIGKILL")
 }
 
 // Close removes the group, whose processes must have ended.

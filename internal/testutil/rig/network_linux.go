@@ -128,6 +128,11 @@ func (n *Network) IP(i int) string { return fmt.Sprint("10.79.0.", i+1) }
 // Exec returns the command that runs a program, given as further arguments, in the i-th node's namespace.
 func (n *Network) Exec(i int) []string { return []string{"ip", "netns", "exec", n.hosts[i].namespace} }
 
+// Enter is like Exec, but the program still sees the cgroups.
+func (n *Network) Enter(i int) []string {
+	return []string{"nsenter", "--net=" + filepath.Join(namespaceDir, n.hosts[i].namespace)}
+}
+
 // Place returns the place of the i-th node, which has the default ports and needs no secret.
 func (n *Network) Place(i int) Place {
 	return Place{Exec: n.Exec(i), Gossip: n.IP(i) + ":7946", Server: n.IP(i) + ":7947"}
@@ -158,6 +163,21 @@ func (n *Network) Do(i int, f func() error) error {
 	}
 	runtime.UnlockOSThread()
 	return err
+}
+
+// Traffic returns the bytes that the i-th node's link has carried.
+func (n *Network) Traffic(i int) (received, sent uint64, err error) {
+	err = n.Do(i, func() error {
+		text, err := os.ReadFile("/proc/thread-self/net/dev")
+		if err != nil {
+			return err
+		}
+		_, counters, _ := strings.Cut(string(text), "eth0:")
+		var other uint64
+		_, err = fmt.Sscan(counters, &received, &other, &other, &other, &other, &other, &other, &other, &sent)
+		return err
+	})
+	return received, sent, err
 }
 
 // SetAll sets the links of all nodes.

@@ -1,0 +1,48 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dlnode/dlnode/bench/cores"
+)
+
+// Gains are the speedups that machines have from their cores, over one thread.
+type Gains struct{ One, Cluster float64 }
+
+// A side is a job as one side of a comparison trains it.
+type side struct {
+	job         jobFile
+	checkpoints string // the directory with the first batches of its feed; "" without a feed
+}
+
+// measureGain sets the gain of a model's machines, unless it has one, and returns a sentence about it. Each machine has
+// its share of the job's step.
+func (m *model) measureGain(ctx context.Context, s side, rounds int) (string, error) {
+	if !m.scaled() {
+		return "is one thread", nil
+	}
+	if m.gain != 0 {
+		return fmt.Sprintf("is taken to be %.2f times as fast as one thread", m.gain), nil
+	}
+	j, err := s.job.parse()
+	if err != nil {
+		return "", err
+	}
+	c := cores.Config{Cores: []int{m.cores}, Machines: m.machines, Checkpoints: s.checkpoints}
+	c.Rounds, c.Duration = rounds, 2*time.Second
+	if share, ok := s.job.share(j, m.machines); ok { // it spares the work of the other machines
+		if j, err = share.parse(); err != nil {
+			return "", err
+		}
+		c.Machines = 1
+	}
+	r, err := cores.Measure(ctx, j, c)
+	if err != nil {
+		return "", fmt.Errorf("measuring the speedup from %d cores: %w", m.cores, err)
+	}
+	m.gain = max(1, r.Estimate(m.cores))
+	const text = "is %.2f times as fast as one thread, which takes %s: two threads gain %.2f, and the bound is %.2f"
+	return fmt.Sprintf(text, m.gain, short(r.OneThread), r.Measured(), r.Row(m.cores).Bound()), nil
+}
