@@ -79,7 +79,8 @@ func (b *bench) feed(ctx context.Context, t fedTrial) (w window, err error) {
 		return w, err
 	}
 	// The feed gets ahead during the first steps, so even a brief measurement has the whole warm-up.
-	from := uint64(warmUpCluster * min(localSteps(j), shortRound))
+	first, _ := updateSteps(j)
+	from := uint64(warmUpCluster * first)
 	t.hasClient = true
 	err = withMachines(t.model, b.dir, func(s *machines) error {
 		r := &fedRun{fedTrial: t, s: s, tails: map[string]*journal.Tail{}}

@@ -164,7 +164,7 @@ func (c *comparer) describeSetting(j *job.Job) {
 	} else {
 		c.note("%v.", c.model)
 	}
-	c.note("%s: global batch %d, microbatch %d, %s.", j.Name, j.Batch.Global, j.Batch.Microbatch, syncText(j))
+	c.note("%s: %s.", j.Name, describeUpdate(j))
 }
 
 // oneModel returns the model in which one machine is measured.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/bench/cores"
+	"github.com/dlnode/dlnode/job"
 )
 
 // Gains are the speedups that machines have from their cores, over one thread.
@@ -32,10 +33,7 @@ func (m *model) measureGain(ctx context.Context, s side, rounds int) (string, er
 	}
 	c := cores.Config{Cores: []int{m.cores}, Machines: m.machines, Checkpoints: s.checkpoints}
 	c.Rounds, c.Duration = rounds, 2*time.Second
-	if share, ok := s.job.share(j, m.machines); ok { // it spares the work of the other machines
-		if j, err = share.parse(); err != nil {
-			return "", err
-		}
+	if keepShare(j, m.machines) { // that spares the work of the other machines
 		c.Machines = 1
 	}
 	r, err := cores.Measure(ctx, j, c)
@@ -45,4 +43,22 @@ func (m *model) measureGain(ctx context.Context, s side, rounds int) (string, er
 	m.gain = max(1, r.Estimate(m.cores))
 	const text = "is %.2f times as fast as one thread, which takes %s: two threads gain %.2f, and the bound is %.2f"
 	return fmt.Sprintf(text, m.gain, short(r.OneThread), r.Measured(), r.Row(m.cores).Bound()), nil
+}
+
+// keepShare reduces a job's update to the largest share of one among some machines, and reports whether its fields can
+// say that.
+func keepShare(j *job.Job, machines int) bool {
+	b := &j.Batch
+	switch {
+	case b.Pooled > 0:
+		b.Pooled = (b.Pooled + machines - 1) / machines
+		if j.Sync != nil {
+			j.Sync.VirtualWorkers = b.Pooled
+		}
+	case j.Sync == nil && j.Program == nil && j.Feed == nil:
+		b.Global = min(b.Global, (b.Microbatches()+machines-1)/machines*b.Microbatch)
+	default:
+		return false
+	}
+	return true
 }

@@ -68,17 +68,6 @@ func (f jobFile) endless(epochSteps int) jobFile {
 	return f.without("early_stopping").with("steps_per_epoch", epochSteps).with("epochs", 100_000)
 }
 
-// share returns a job whose step is that of one among some machines, if the fields can say that. j is the parsed f.
-func (f jobFile) share(j *job.Job, machines int) (_ jobFile, ok bool) {
-	micro := j.Batch.Microbatch
-	if micro == 0 || j.Sync != nil || j.Program != nil || j.Feed != nil {
-		return nil, false
-	}
-	units := (j.Batch.Global + micro*machines - 1) / (micro * machines)
-	f = maps.Clone(f)
-	return f, f.Set(fmt.Sprintf("batch: {global: %d, microbatch: %d}", min(units*micro, j.Batch.Global), micro)) == nil
-}
-
 func (f jobFile) write(path string) error {
 	text, err := yaml.Marshal(f)
 	if err != nil {
@@ -104,17 +93,23 @@ func (f jobFile) task(ctx context.Context) (*step.Task, error) {
 	return harness.Task(ctx, j)
 }
 
-// localSteps returns the number of steps in an update of full length.
-func localSteps(j *job.Job) int {
-	if j.Sync == nil {
-		return 1
+// updateSteps returns the number of steps in a run's first updates, and in those of full length.
+func updateSteps(j *job.Job) (first, full int) {
+	pooled, local := max(1, j.Batch.Pooled), 1
+	if j.Sync != nil {
+		local = j.Sync.LocalSteps
 	}
-	return j.Sync.LocalSteps
+	return pooled * min(local, shortRound), pooled * local
 }
 
-func syncText(j *job.Job) string {
-	if j.Sync == nil {
-		return "no sync"
+// describeUpdate says how a job forms its updates.
+func describeUpdate(j *job.Job) string {
+	text := fmt.Sprintf("global batch %d, microbatch %d", j.Batch.Global, j.Batch.Microbatch)
+	if j.Batch.Pooled > 0 {
+		text = fmt.Sprintf("global batch %d, of which an update pools %d", j.Batch.Global, j.Batch.Pooled)
 	}
-	return fmt.Sprintf("sync: {virtual_workers: %d, local_steps: %d}", j.Sync.VirtualWorkers, j.Sync.LocalSteps)
+	if j.Sync == nil {
+		return text + ", no sync"
+	}
+	return fmt.Sprintf("%s, sync: {virtual_workers: %d, local_steps: %d}", text, j.Sync.VirtualWorkers, j.Sync.LocalSteps)
 }

@@ -95,7 +95,8 @@ func (p kerasProgram) capture(ctx context.Context, parent string, options fitOpt
 		return s, nil
 	}
 	s.checkpoints = filepath.Join(firstRun(dir), "checkpoints")
-	return s, awaitProgram(ctx, python, func() (bool, error) { return hasBatches(s.checkpoints, shortRound) })
+	const needed = 2 * shortRound // by the first update of a machine
+	return s, awaitProgram(ctx, python, func() (bool, error) { return hasBatches(s.checkpoints, needed) })
 }
 
 // hasBatches reports whether a feed has at least some batches. A block is named by the number of its first.
@@ -126,7 +127,7 @@ func readFitJob(run string) (jobFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	absolute := strings.NewReplacer(`"../`, `"`+filepath.Dir(run)+"/", `"from": "`, `"from": "`+run+"/")
+	absolute := strings.NewReplacer(`"path": "`, `"path": "`+run+"/", `"from": "`, `"from": "`+run+"/")
 	f := jobFile{}
 	return f, f.Set(absolute.Replace(string(text)))
 }

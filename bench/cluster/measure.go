@@ -96,12 +96,12 @@ func (b *bench) plan(t *trial, warmUp, short int) (p windowPlan, err error) {
 	if b.brief {
 		warmUp, short = warmUpAlone, 0 // the second update of LoRA is repeated too
 	}
-	p = windowPlan{shortFrom: uint64(warmUp), shortTo: uint64(warmUp), evaluates: j.Validation != nil, brief: b.brief}
-	length := localSteps(j)
-	if length > 1 {
-		first := min(length, shortRound)
-		p.shortFrom, p.shortTo = uint64(warmUp*first), uint64((warmUp+short)*first)
+	first, length := updateSteps(j)
+	if j.Sync == nil || j.Sync.LocalSteps == 1 {
+		short = 0
 	}
+	p = windowPlan{evaluates: j.Validation != nil, brief: b.brief}
+	p.shortFrom, p.shortTo = uint64(warmUp*first), uint64((warmUp+short)*first)
 	p.fullFrom = p.shortTo
 	if !t.apart {
 		p.fullFrom += uint64(b.settle * length)

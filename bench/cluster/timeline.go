@@ -116,7 +116,7 @@ func describe(updates []span) string {
 	}
 	what := "steps"
 	if n := updates[0].steps; n > 1 {
-		what = fmt.Sprintf("rounds of up to %d steps", n)
+		what = fmt.Sprintf("updates of up to %d steps", n)
 	}
 	_, took := total(updates)
 	return fmt.Sprintf("%d %s took %s each (%s to %s, median %s)",
