@@ -27,8 +27,8 @@ const (
 	summedBits    = 14 // for the sum of several quantized units, or an adapter in rounds with its second moment
 )
 
-// The other constants of the forecast are rough fits to the scale model (bench/cluster) and to
-// bench/pretrained/machines.py.
+// The other constants of the forecast are rough fits to the scale model (bench/cluster) with ideal
+// cores, and to bench/pretrained/machines.py.
 const (
 	joinSeconds    = 5    // to form a cluster and load the model, apart from copying it
 	weightBits     = 32   // in that copy
