@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/job"
 )
 
 const ms = time.Millisecond
@@ -85,5 +86,36 @@ func TestTheDecisionIsTheFirstStepWithoutAllNodes(t *testing.T) {
 func TestTheOverlayFitsTheSources(t *testing.T) {
 	if _, _, err := overlay(t.Context()); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestAPauseCountsForTheNextUpdate(t *testing.T) {
+	of := func(kind step.Kind, took time.Duration) span { return span{change{kind: kind, step: 1}, 1, took} }
+	all := []span{of(step.Update, ms), of(step.Pause, 5*ms), of(step.Evaluate, 20*ms), of(step.Update, ms)}
+	if updates := spansOf(withPauses(all), step.Update, 0); updates[0].took != ms || updates[1].took != 6*ms {
+		t.Errorf("the updates take %v and %v, want 1ms and 6ms", updates[0].took, updates[1].took)
+	}
+}
+
+func TestAMachineKeepsTheLargestShareOfAnUpdate(t *testing.T) {
+	for _, c := range []struct{ whole, want job.Batch }{
+		{job.Batch{Global: 32, Microbatch: 4}, job.Batch{Global: 12, Microbatch: 4}},
+		{job.Batch{Global: 3, Microbatch: 4}, job.Batch{Global: 3, Microbatch: 4}},
+		{job.Batch{Global: 32, Microbatch: 32, Pooled: 8}, job.Batch{Global: 32, Microbatch: 32, Pooled: 3}},
+	} {
+		var j job.Job
+		if j.Batch = c.whole; !keepShare(&j, 3) || j.Batch != c.want {
+			t.Errorf("one of three machines has %+v of %+v, want %+v", j.Batch, c.whole, c.want)
+		}
+	}
+}
+
+func TestASmallerGainStretchesTheModelLess(t *testing.T) {
+	m := model{machines: 8, cores: 8, gain: 5, share: 0.2, link: 1e9, latency: ms}
+	if l := m.realLink(); l.Rate != 40e6 || l.Delay != 25*ms {
+		t.Errorf("a link has %g bit/s and %v, want a 25th of the speed", l.Rate, l.Delay)
+	}
+	if two := m.copies(2); two.share != 0.8 || two.stretch() != 6.25 {
+		t.Errorf("two copies have %g CPUs each, and are %g times slower; want 0.8 and 6.25", two.share, two.stretch())
 	}
 }

@@ -1,10 +1,10 @@
 """Times `fit` on a network of networks.py, whose step dlnode has to trace.
 
-    fit.py MODULE NETWORK [--steps N] [--job DIRECTORY]
+    fit.py MODULE NETWORK [--steps N]
 
 MODULE is keras or dlnode.keras, and KERAS_BACKEND selects the backend. A step is timed from the end of the second epoch
 to that of the fifth, since dlnode's nodes may be ahead of the first callback. The memory is the peak of the process
-that trains: Python for Keras, and the node for dlnode. With --job, DIRECTORY/job.yaml is the job for the scale model.
+that trains: Python for Keras, and the node for dlnode.
 """
 
 from __future__ import annotations
@@ -30,19 +30,11 @@ def peak_megabytes(of_child: bool) -> float:
     return max((int(size) for status in statuses for size in re.findall(r"VmHWM:\s*(\d+)", status)), default=0) / 1000
 
 
-def write_job(directory: Path) -> None:
-    """Copy the job of a fit to its directory, with absolute paths."""
-    text = (directory / "fit-1/job.yaml").read_text().replace('"../', f'"{directory}/')
-    text = text.replace('"from": "', f'"from": "{directory}/fit-1/')
-    (directory / "job.yaml").write_text(text.replace('"epoch_states": true', '"epoch_states": false'))
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("module", choices=["keras", "dlnode.keras"])
     parser.add_argument("network", choices=NETWORKS)
     parser.add_argument("--steps", type=int, default=4, help="of an epoch")
-    parser.add_argument("--job", type=Path)
     arguments = parser.parse_args()
     is_dlnode, steps = arguments.module != "keras", arguments.steps
     fit = importlib.import_module(arguments.module).fit if is_dlnode else keras.Model.fit
@@ -55,15 +47,12 @@ def main() -> None:
         ends.append(time.perf_counter())
         peaks.append(peak_megabytes(is_dlnode))
 
-    options = {"dir": arguments.job.resolve()} if arguments.job else {}
     clock, start = keras.callbacks.LambdaCallback(on_epoch_end=note), time.perf_counter()
     x, y = np.concatenate([x] * steps), np.concatenate([y] * steps)
-    fit(model, x, y, batch_size=BATCH_SIZE, epochs=EPOCHS, verbose=0, callbacks=[clock], **options)
+    fit(model, x, y, batch_size=BATCH_SIZE, epochs=EPOCHS, verbose=0, callbacks=[clock])
     whole, step = time.perf_counter() - start, (ends[-1] - ends[1]) / ((EPOCHS - 2) * steps)
     who = f"{arguments.network}, {arguments.module} with {keras.backend.backend()}"
     print(f"{who}: a step {1000 * step:.1f} ms, {EPOCHS * steps} steps in {whole:.1f} s, {max(peaks):.0f} MB")
-    if arguments.job:
-        write_job(arguments.job.resolve())
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ def main() -> None:
     x, y = np.concatenate([x] * STEPS), np.concatenate([y] * STEPS)
     dlnode.keras.fit(model, x, y, BATCH, verbose=0, dir=directory)
     text = (directory / "fit-1/job.yaml").read_text()
-    text = text.replace('"../', f'"{directory}/')
+    text = text.replace('"../', f'"{directory}/').replace('"epoch_states": true', '"epoch_states": false')
     text = re.sub(r'"from": "', f'"from": "{directory}/fit-1/', text)
     (directory / "job.yaml").write_text(text)
 

@@ -1,6 +1,6 @@
 """An ordinary Keras program that trains a network on random images, for `go run . cluster-keras`, which stops it.
 
-    keras_program.py NET [--batch N] [--feed generator|tf.data]
+    keras_program.py NET [--batch N] [--samples N] [--feed generator|tf.data]
 
 NET is resnet50 (on 160 x 160), unet_dice or vit of ../traced/networks.py, or a network of keras_fit.py. The images are
 stored, unless --feed is given: a generator yields pixels that it has scaled, and tf.data also augments them.
@@ -20,7 +20,6 @@ import keras
 import keras_fit
 import numpy as np
 
-SAMPLES = 512
 EPOCHS = 1000  # so that the run is planned as a long one
 FED_STEPS = 2000  # of an epoch
 
@@ -61,12 +60,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("net")
     parser.add_argument("--batch", type=int, default=keras_fit.BATCH)
+    parser.add_argument("--samples", type=int, default=512, help="of stored data, whose epoch limits a round")
     parser.add_argument("--feed", choices=feeds)
     given = parser.parse_args()
     keras.utils.set_random_seed(1)
     model, x, y = network(given.net)
 
-    random, samples = np.random.default_rng(0), max(SAMPLES, given.batch)
+    random, samples = np.random.default_rng(0), given.samples
     pixels = random.integers(256, size=(samples, *x.shape[1:]), dtype="uint8")
     y = y[random.integers(len(y), size=samples)].astype("float32")
     if given.feed:
