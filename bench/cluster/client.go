@@ -20,7 +20,7 @@ import (
 
 // A program with a feed runs on a further machine, the client, and reaches the others as its hosts=:
 //
-//	Python ─► feed ─► dlnode train --hosts ─► ssh ── the client's link ── switch ── a host's link ── sshd ─► a node
+//	Python ─► feed ─► dlnode train --hosts ─► ssh ── own link ── switch ── link ── sshd ─► a node
 //
 // The client is slowed like the hosts. Python has one core, since one of its threads reads and writes all batches, and
 // dlnode and ssh share the others. Python's clock and the client's disk are not slowed.

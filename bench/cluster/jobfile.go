@@ -111,5 +111,6 @@ func describeUpdate(j *job.Job) string {
 	if j.Sync == nil {
 		return text + ", no sync"
 	}
-	return fmt.Sprintf("%s, sync: {virtual_workers: %d, local_steps: %d}", text, j.Sync.VirtualWorkers, j.Sync.LocalSteps)
+	const format = "%s, sync: {virtual_workers: %d, local_steps: %d}"
+	return fmt.Sprintf(format, text, j.Sync.VirtualWorkers, j.Sync.LocalSteps)
 }

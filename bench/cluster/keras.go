@@ -14,8 +14,8 @@ import (
 // Keras compares a Keras program on a cluster, with machines= and link=, and on one machine, without them. The program
 // calls dlnode.keras.fit, and only its first call is measured.
 //
-// If its data is stored, Python has no part in the steps, and its jobs are measured as by Command. Otherwise the program
-// itself runs, on a further machine: see client.go.
+// If its data is stored, Python has no part in the steps, and its jobs are measured as by Command. Otherwise the
+// program itself runs, on a further machine: see client.go.
 var Keras = harness.Command[Comparison]{
 	Name: "cluster-keras", Args: "PROGRAM",
 	Summary: "a Keras program, with its arguments in the same quotes, in the scale model (needs root)",
