@@ -94,9 +94,9 @@ def test_each_batch_has_its_own_normalization_and_loss_and_the_same_weight(loss:
             peer.set_weights(before)
             peer.train_on_batch(*batch)
             results.append(peer.get_weights())
-        factor = (1 + (MACHINES - 1) * (update + 1) / 250) / MACHINES
+        factor = 1 + (MACHINES - 1) * (update + 1) / 250
         for weight, old, *new in zip(peer.weights, before, *results):
-            weight.assign(old + sum(value - old for value in new) * (factor if weight.trainable else 1 / len(new)))
+            weight.assign(old + sum(value - old for value in new) * (factor if weight.trainable else 1) / MACHINES)
     assert_moved_alike(model, peer, start)
     assert flat([model.optimizer.iterations]) == len(batches(x, y))
 
@@ -172,6 +172,31 @@ def test_a_scaled_loss_and_a_moving_average_count_batches_too() -> None:
         fit(one, **data(x, y, False), epochs=2, **FAST_LINK)
     assert_moved_alike(model, peer, start)
     assert flat([scaled.iterations]) == 12
+
+
+class Teacher(keras.Model):  # type: ignore[misc]
+    """Keeps a moving average of its student's kernel, and anneals a temperature."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.student = layers.Dense(1)
+        self.student.build((None, 3))
+        self.average = self.add_weight((3, 1), "zeros", trainable=False)
+        self.temperature = self.add_weight((), "ones", trainable=False)
+
+    def call(self, x: Any) -> Any:
+        self.average.assign(0.9 * self.average + 0.1 * self.student.kernel)
+        self.temperature.assign(ops.maximum(0.8 * self.temperature, 0.1))
+        return self.student(x) / self.temperature
+
+
+def test_variables_that_advance_by_themselves_count_batches() -> None:
+    model = Teacher()
+    model.compile(optimizers.SGD(0.0), "mse")
+    model(floats(1, 3))
+    fit(model, *samples(5 * BATCH), BATCH, **FAST_LINK)
+    np.testing.assert_allclose(flat([model.temperature]), 0.8**6, rtol=1e-5)
+    np.testing.assert_allclose(flat([model.average]), (1 - 0.9**6) * flat([model.student.kernel]), rtol=1e-5)
 
 
 class Queue(layers.Layer):  # type: ignore[misc]

@@ -126,7 +126,7 @@ func (*layerTrainer) carriedLen(*Attempt) int { return 0 }
 
 func (l *layerTrainer) update(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	t.addToEpoch(s, a, vd)
-	t.weighShortUpdate(a, mean.Dense)
+	t.weighShortUpdate(s, a, mean)
 	l.scheme.apply(t, s, mean.Dense, parallel)
 	t.updateTables(s, mean.Tables, parallel)
 	exact.Commit(s.TrainExps, vd.scalar)

@@ -1,6 +1,8 @@
 package step
 
 import (
+	"slices"
+
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/nn"
 )
@@ -71,16 +73,23 @@ func (t *Task) rateFactor(s *State) float64 {
 }
 
 // weighShortUpdate scales the mean gradient of layers if an update has pooled fewer steps than usual, so that each step
-// of an epoch has the same weight. The statistics of normalizations remain means.
-func (t *Task) weighShortUpdate(a *Attempt, mean []float32) {
+// of an epoch has the same weight, also in the statistics of normalizations.
+func (t *Task) weighShortUpdate(s *State, a *Attempt, mean Gradient) {
 	steps := int(Steps(t, a))
 	if a.round != nil || steps == t.pooledBatches() {
 		return
 	}
 	share := float32(steps) / float32(t.pooledBatches())
+	scale := func(values []float32) { kernel.Blend(values, values, values, share, 0) }
 	for i, tensor := range t.Trained.Tensors() {
-		if part := mean[t.windows[i].Lo:t.windows[i].Hi]; tensor.Use == nn.Weight {
-			kernel.Blend(part, part, part, share, 0)
+		switch w := t.windows[i]; tensor.Use {
+		case nn.Weight:
+			scale(mean.Dense[w.Lo:w.Hi])
+		case nn.Statistic: // this is the value towards which it moves
+			kernel.Blend(mean.Dense[w.Lo:w.Hi], mean.Dense[w.Lo:w.Hi], s.params[w.Lo:w.Hi], share, 1-share)
 		}
+	}
+	for _, rows := range slices.Concat(mean.Tables...) {
+		scale(rows.Values)
 	}
 }

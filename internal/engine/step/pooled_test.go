@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/shard"
 )
 
 // The variables of testjobs.Traced.
@@ -129,6 +130,20 @@ func TestPooledStepsResumeFromEachStateWithAnyThreads(t *testing.T) {
 	}
 }
 
+func TestASpotCheckAfterTrainingMayHaveTheShortBatch(t *testing.T) {
+	t.Parallel()
+	task := must(openTraced(t, testjobs.Traced{Pooled: 4, Epochs: 1}))(t)
+	s := task.Start()
+	digestIn := func(a *Attempt, share shard.Range) uint64 {
+		a.SpotChecks = []int{3}
+		return must(NewEngine(task, 1).Compute(t.Context(), a, share, s.params, nil))(t).SpotDigests[0]
+	}
+	got, want := digestIn(FarewellAttempt(task, s), shard.Range{}), digestIn(NextAttempt(task, s), shard.Range{Hi: 4})
+	if got != want {
+		t.Errorf("the digest is %x, but %x in the update", got, want)
+	}
+}
+
 func TestSyncQuantizesThePooledGradientOfAProgram(t *testing.T) {
 	t.Parallel()
 	levels := func(more string) int {
@@ -178,14 +193,20 @@ func TestEachVariableOfAPooledStepHasARuleOrIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		variable int
 		change   change
-		want     float64 // its first element after one update of four batches
+		want     float64 // its first element after one update with four of five batches
 		refusal  string
 	}{
 		"a counter counts batches": {variable: movingMeanAt, want: -4,
 			change: func(b builder, old, _ program.Value) program.Value {
 				return b.Apply(program.Subtract, old, b.Full(b.Shape(old), 1))
 			}},
-		"a moving mean is averaged": {variable: movingMeanAt, want: float64(x[0]+x[40]+x[80]+x[120]) / 8,
+		"a schedule advances with each batch": {variable: movingMeanAt, want: 15,
+			change: func(b builder, old, _ program.Value) program.Value {
+				return b.Apply(program.Add, b.Apply(program.Add, old, old), b.Full(b.Shape(old), 1))
+			}},
+		"a value of the batch is averaged": {variable: movingMeanAt, want: float64(x[0]+x[40]+x[80]+x[120]) / 4,
+			change: func(b builder, _, x program.Value) program.Value { return b.Apply(program.Abs, firstRow(b, x)) }},
+		"a moving mean is averaged": {variable: movingMeanAt, want: float64(x[0]+x[40]+x[80]+x[120]) / 10,
 			change: func(b builder, old, x program.Value) program.Value {
 				return b.Apply(program.Divide, b.Apply(program.Add, old, firstRow(b, x)), b.Full(b.Shape(old), 2))
 			}},

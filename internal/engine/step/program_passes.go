@@ -7,13 +7,14 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
+	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 )
 
 // programPasses runs the stages of a traced.Step for each microbatch.
 type programPasses struct {
-	main     *traced.Step  // for the spot checks of attempts other than updates
+	program  *traced.Program
 	byWorker []programPass // by worker.index
 
 	mu      sync.Mutex
@@ -29,7 +30,7 @@ type programPass struct {
 
 func (p *programTrainer) newPasses(workers int) passes {
 	return &programPasses{
-		main: p.Main, byWorker: make([]programPass, workers), runners: map[kernel.Team]*traced.Runner{},
+		program: p.Program, byWorker: make([]programPass, workers), runners: map[kernel.Team]*traced.Runner{},
 	}
 }
 
@@ -52,13 +53,22 @@ func (p *programPasses) runner(w *worker) *traced.Runner {
 	return r
 }
 
+// stepOf returns the step of the microbatch that a worker has loaded. A spot check in another attempt than an update has
+// one of the first update, and only a pooled one may be short.
+func (p *programPasses) stepOf(w *worker) *traced.Step {
+	switch a, mb := w.attempt, w.current.loaded; {
+	case mb.kind == a.Kind:
+		return a.program.steps[mb.index]
+	case w.task.isPooled():
+		return p.program.Step(program.Train, w.current.batch.N)
+	}
+	return p.program.Main
+}
+
 // run ignores the parameters, since the attempt has the whole state.
 func (p *programPasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g []float32)) error {
 	a, mb, pass := w.attempt, w.current.loaded, &p.byWorker[w.index]
-	step := p.main // of a spot check in another attempt than an update
-	if mb.kind == a.Kind {
-		step = a.program.steps[mb.index]
-	}
+	step := p.stepOf(w)
 	shared := a.program.shared[step]
 	if w.checking { // it repeats the shared values too, which in a dispute are those of another attempt
 		shared = step.NewShared(a.program.start)

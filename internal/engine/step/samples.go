@@ -252,7 +252,7 @@ func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint
 		return 0, err
 	}
 	if augmented {
-		t.Augmenter.Sample(x, raw, augment.Key{Seed: t.Job.Seed, Epoch: t.Plan.Epoch(mb.step), ID: id})
+		t.Augmenter.Sample(x, raw, augment.Key{Seed: t.Job.Seed, Epoch: t.Plan.Epoch(t.inPlan(mb).step), ID: id})
 	}
 	return id, nil
 }

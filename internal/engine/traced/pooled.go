@@ -1,6 +1,7 @@
 package traced
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -43,6 +44,18 @@ func CheckPooled(file *program.File, batches int) error {
 	}
 	_, err := newDivided(file, c)
 	return err
+}
+
+// checkPooledSteps returns an error unless any batches of one kind can share a state change.
+func (p *Program) checkPooledSteps() error {
+	first := map[program.Kind]*Step{}
+	for _, s := range p.steps {
+		first[s.Kind] = cmp.Or(first[s.Kind], s)
+		if err := s.CheckPoolsWith(first[s.Kind]); err != nil && p.config.Pooled > 0 {
+			return err
+		}
+	}
+	return nil
 }
 
 // CheckPoolsWith returns an error unless the batches of two steps send the same messages.

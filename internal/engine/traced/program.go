@@ -113,6 +113,9 @@ func newDivided(file *program.File, c Config) (*Program, error) {
 			return nil, err
 		}
 	}
+	if err := p.checkPooledSteps(); err != nil {
+		return nil, err
+	}
 	p.Windows = p.Main.ownWindows()
 	p.addGuards()
 	return p, p.nameScalars()

@@ -130,6 +130,7 @@ func workLeft(t *step.Task, s *step.State, part float64) (p speedup.Point) {
 		_, steps := step.Progress(t, s)
 		p.Update, p.Validating = float64(t.Plan.Global), s.Next == step.Evaluate
 		p.Train = float64(steps-s.Step) * p.Update
+		p.Update *= float64(step.UpdateSteps(t, s.Step))
 		p.Validation = float64((t.Job.Epochs - len(step.CompleteEpochs(s))) * t.EvalPlan.N)
 		return p
 	}

@@ -18,7 +18,7 @@ from dlnode.keras._converted import Converted
 from dlnode.keras._data import _opening
 from dlnode.keras._data._batches import for_layers
 from dlnode.keras._objects import describe
-from dlnode.keras._table import _differences
+from dlnode.keras._table import _differences, _plan
 from dlnode.keras._table._job import runs_in_keras, translate
 from dlnode.keras._traced._job import Tracing
 from dlnode.keras._versions import Rules
@@ -90,6 +90,7 @@ def _translated(
         _differences.refuse_other_gradients(t, of_table)
         _differences.refuse_compiled_preprocessing(t, of_table)
         _differences.refuse_read_metrics(t, of_table)
+        _plan.refuse_uneven_batches(t, sizing, of_table)
     if t and not of_table or not can_trace():
         _refuse_feeds(request, sizing, of_table)
     if not can_trace():

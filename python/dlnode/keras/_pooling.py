@@ -52,7 +52,7 @@ class Pooling:
         sentences = [
             f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
             f"The learning rate is {' or '.join(factors)}",
-            "Schedules, weight decay and moving averages keep their pace in samples",
+            "Schedules, weight decay and BatchNormalization keep their pace in samples",
         ]
         return ". ".join(sentences + (["The link needs gradients of 4 bits"] if steps else []))
 

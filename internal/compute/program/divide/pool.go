@@ -163,9 +163,9 @@ func (p *pooler) sum(v value, name string) value {
 	return p.emit(p.to.reduce(program.Add, p.gather(v, name), 0))
 }
 
-// mean returns the mean of a float over all batches.
-func (p *pooler) mean(v value, name string) value {
-	return p.emit(p.to.apply(program.Divide, p.sum(v, name), p.filled(p.to.shapes[v], p.count)))
+// divided returns a tensor of floats, divided by a scalar.
+func (p *pooler) divided(v, divisor value) value {
+	return p.emit(p.to.apply(program.Divide, v, p.filled(p.to.shapes[v], divisor)))
 }
 
 // first returns the value that the first batch has.

@@ -10,49 +10,99 @@ import (
 
 // Each batch of a pooled step computes its own next state. The first of these rules that applies combines them:
 //
-//	the variable                               its next value
-//	is a seed                                  that of the first batch
-//	is a metric or a weight that is a sum      the old value, and what each batch adds to it
-//	is another metric that reads itself        as if the batches came one after the other: see pool_metrics.go
-//	is equal for all batches                   that value, as for an optimizer's variables
-//	is a float that a formula computes         the mean, as for the moving statistics of a normalization
+//	the variable                                   its next value
+//	is a seed                                      that of the first batch
+//	is a metric or a weight that is a sum          the old value, and what each batch adds to it
+//	is another metric that reads itself            as if the batches came one after the other: see pool_replay.go
+//	is equal for all, and no optimizer's result    likewise
+//	is an optimizer's result                       computed once
+//	is a float that a formula computes             the mean, as for the moving statistics of a normalization
 //
 // Any other variable is an error. It may be a queue of samples or the state of a recurrent layer, and a mean of those
-// would be wrong without a sign.
+// would be wrong without a sign. So is a vector of integers that advances by itself, since that is how a generator of
+// random numbers looks whose seed is not declared, and all batches would get the same numbers.
 
 // nextState returns the shared next value of each variable.
 func (p *pooler) nextState() ([]value, error) {
 	sums, readsMetric := p.findSums(), p.dependents(func(i int) bool { return p.State[i].Role == program.Metric })
-	next, replayed := make([]value, len(p.State)), none
+	isOptimized := p.optimizedValues()
+	next := make([]value, len(p.State))
+	var metrics, weights []int // that are replayed
 	for i, v := range p.State {
 		old, output := value(i), p.from.Outputs[i]
 		own := p.own[output]
+		isSharedWeight := v.Role == program.Weight && !p.isLocal(own)
 		switch terms, isSum := sums[i]; {
 		case output == old || v.Shape.Len() == 0:
 			next[i] = old
 		case v.Role == program.Seed:
 			next[i] = p.first(own, v.Name)
+		case isSharedWeight && isOptimized[output]:
+			next[i] = own
+		case isSharedWeight && v.Shape.Type.IsInteger() && v.Shape.Len() > 1:
+			return nil, p.noRule(i, "it may be the state of a generator, which would give all batches the same numbers")
 		case isSum:
 			next[i] = p.accumulated(old, terms, v.Name)
 		case v.Role == program.Metric && readsMetric[output]:
-			replayed = i
+			metrics = append(metrics, i)
+		case isSharedWeight:
+			next[i], weights = own, append(weights, i)
 		case !p.isLocal(own):
 			next[i] = own
 		case !v.Shape.Type.IsFloat() || !p.isFormula(output):
 			return nil, p.noRule(i, "it keeps values of the batch, and these have no mean")
-		default: // the mean of the changes keeps more digits than that of the values
-			change := p.mean(p.emit(p.to.apply(program.Subtract, own, old)), v.Name)
-			next[i] = p.emit(p.to.apply(program.Add, old, change))
+		default:
+			next[i] = p.averaged(i)
 		}
 	}
-	if replayed != none && !p.replayMetrics(next, readsMetric) {
-		return nil, p.noRule(replayed, "it is a metric that is no sum, and it needs too much of each batch")
+	if metrics != nil && !p.replayMetrics(metrics, next, readsMetric) {
+		return nil, p.noRule(metrics[0], "it is a metric that is no sum, and it needs too much of each batch")
+	}
+	if weights != nil && !p.replayWeights(slices.Clone(weights), next) {
+		return nil, p.noRule(weights[0], "its change has too many operations to be repeated for each batch")
 	}
 	return next, nil
 }
 
 func (p *pooler) noRule(variable int, reason string) error {
 	return fmt.Errorf("the variable %s cannot be pooled, because %s", p.State[variable].Name, reason)
+}
+
+// optimizedValues marks the values that follow from a pooled gradient, other than through a trained weight.
+func (p *pooler) optimizedValues() []bool {
+	marks, isTrained := make([]bool, len(p.from.shapes)), make([]bool, len(p.from.shapes))
+	for i, op := range p.from.Ops {
+		marks[p.from.firsts[i]] = op.Code == sumCode
+	}
+	for i, v := range p.State {
+		isTrained[p.from.Outputs[i]] = isTrained[p.from.Outputs[i]] || v.Role == program.Trainable
+	}
+	p.propagate(marks, func(v value) bool { return !isTrained[v] })
+	return marks
+}
+
+// averaged returns the mean of a variable's next values. It adds the changes, which keep more digits. A moving average
+// counts each absent batch as no change, so that the few batches at the end of an epoch do not weigh more.
+func (p *pooler) averaged(variable int) value {
+	old, output, name := value(variable), p.from.Outputs[variable], p.State[variable].Name
+	change := p.emit(p.to.apply(program.Subtract, p.own[output], old))
+	count := p.count
+	if p.isBlendOf(output, old, mostBlendDepth) {
+		count = p.emit(scalar(program.Float32, float64(p.Batches)))
+	}
+	return p.emit(p.to.apply(program.Add, old, p.divided(p.sum(change, name), count)))
+}
+
+// mostBlendDepth suffices for a moving average that is updated a few times in a step.
+const mostBlendDepth = 6
+
+// isBlendOf reports whether element-wise operations lead from one value to another within some depth.
+func (p *pooler) isBlendOf(v, from value, depth int) bool {
+	i := p.from.producers[v]
+	if i < 0 || depth == 0 || !p.from.Ops[i].Code.IsElementwise() {
+		return v == from
+	}
+	return slices.ContainsFunc(p.from.Ops[i].Args, func(arg value) bool { return p.isBlendOf(arg, from, depth-1) })
 }
 
 // isFormula reports whether a value is the result of arithmetic, and not of moving elements.
@@ -127,13 +177,19 @@ func (p *pooler) dependents(isSelected func(variable int) bool) []bool {
 	for i := range p.State {
 		marks[i] = isSelected(i)
 	}
+	p.propagate(marks, func(value) bool { return true })
+	return marks
+}
+
+// propagate marks the results of each operation that has a marked operand, as far as they may be marked.
+func (p *pooler) propagate(marks []bool, mayMark func(value) bool) {
 	for i, op := range p.from.Ops {
-		isMarked := slices.ContainsFunc(op.Args, func(v value) bool { return marks[v] })
-		for _, v := range p.from.results(i) {
-			marks[v] = isMarked
+		if slices.ContainsFunc(op.Args, func(v value) bool { return marks[v] }) {
+			for _, v := range p.from.results(i) {
+				marks[v] = marks[v] || mayMark(v)
+			}
 		}
 	}
-	return marks
 }
 
 // accumulated adds the terms of all batches to a variable. A term that follows from the pooled gradient alone is equal
@@ -180,7 +236,7 @@ func (p *pooler) logs(next []value) []value {
 		switch name := fmt.Sprint("log ", i); {
 		case !p.isLocal(log):
 		case p.to.shapes[log].Type.IsFloat():
-			logs[i] = p.mean(log, name)
+			logs[i] = p.divided(p.sum(log, name), p.count)
 		default:
 			logs[i] = p.first(log, name)
 		}

@@ -67,7 +67,8 @@ class _Batches:
         """Return an element of the data as the nodes take it, or None if it has no samples."""
         batch = to_batch(element)
         if (size := batch.size) > self.largest:
-            remedy = "make the first batches as large as any, or pass microbatch= with the size of the largest"
+            remedy = "make the first batches as large as any"
+            remedy += "" if self.t.pooling else ", or pass microbatch= with the size of the largest"
             raise TranslationError(f"it has {size} samples, but the run has room for {self.largest}; {remedy}")
         return self.t.for_feed(batch, self.is_training) if size else None
 

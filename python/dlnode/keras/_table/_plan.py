@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from dlnode._json import Json
+from dlnode._refusals import Refusals, require
 from dlnode.keras._arguments import Sizing
 from dlnode.keras._pooling import Pooling
 from dlnode.keras._table._questions import ask
@@ -67,9 +68,23 @@ def _split(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
 
 def largest_batch(t: Translation, job: Json) -> int:
     is_synchronized = any(fields.get("synchronized") for layer in job["model"] for fields in layer.values())
+    if t.pooling and t.training.fed and has_batch_statistics(job["model"]):  # a larger batch would be cut in pieces
+        return t.probed_batch
     if is_synchronized and t.training.fed:
         return max(t.probed_batch, t.training.batch_size * (4 if t.training.fed.is_uneven else 1))
     return max(t.probed_batch, _LARGEST_BATCH // t.pooled_batches)
+
+
+def has_batch_statistics(layers: list[Json]) -> bool:
+    return any(_synchronized(layer) is not layer for layer in layers)
+
+
+def refuse_uneven_batches(t: Translation, sizing: Sizing, refusals: Refusals) -> None:
+    """Pooled layers have one size for all batches, and would normalize the pieces of a larger one."""
+    is_uneven = t.training.fed and t.training.fed.is_uneven
+    with refusals.about("machines="):
+        is_cut = sizing.machines > 1 and is_uneven and has_batch_statistics(t.net.layers)
+        require(not is_cut, "batches of several sizes with BatchNormalization are not supported")
 
 
 def _synchronized(layer: Json) -> Json:
