@@ -28,7 +28,12 @@ func TestThreadsDecodeAQuantizedTableInTheirOwnMemory(t *testing.T) {
 	w.ShareWith(helpersOnly{})
 	w.Forward(nil, &Batch{N: 1, X: make([]float32, steps)}, Key{}, false)
 	w.ShareWith(nil)
-	if !m.HeldValues(0).Narrow() || !reflect.ValueOf(w.scratch).IsZero() {
-		t.Error("the table was widened, or another thread has written to the scratch memory of the workspace")
+	if !m.HeldValues(0).Narrow() {
+		t.Error("the table was widened")
+	}
+	for field, value := range reflect.ValueOf(w.scratch).Fields() {
+		if field.Name != "loops" && !value.IsZero() { // the caller itself keeps the arguments of its loops there
+			t.Errorf("another thread has written to %s in the scratch memory of the workspace", field.Name)
+		}
 	}
 }

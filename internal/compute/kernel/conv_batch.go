@@ -71,7 +71,31 @@ func (g Convs) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) {
 			return
 		}
 	}
+	if _, _, framed := g.framed(); framed && g.Groups == 1 && g.Together() == 1 {
+		if threads := s.Threads(cost); threads > 1 {
+			w.framedOnce(s, threads)
+			return
+		}
+	}
 	sharePatches(s, cost, rows, g.F, w, weightGrad.withZeros)
+}
+
+// framedOnce computes all of dw on some threads. They first add the border of zeros to a sample each, which every patch
+// would otherwise do for all samples.
+func (g weightGrad) framedOnce(s *Scratch, threads int) {
+	h, w, _ := g.framed()
+	in, image, rows := g.H*g.W*g.C, h*w*g.C, len(g.dw)/g.F
+	g.each(threads, func(part Convs, x0, x1, y0, y1 int) {
+		x, images := g.x[x0:x1], grow(&s.image, part.N*image)
+		Share(s, Static(threads), part.N, g.Conv, func(g Conv, _ *Scratch, lo, hi int) {
+			for i := lo; i < hi; i++ {
+				frame(images[i*image:], x[i*in:], h, w, g.H, g.W, g.C, g.C, g.Top, g.Left)
+			}
+		})
+		part.H, part.W, part.Top, part.Left = h, w, 0, 0
+		some := weightGrad{part, images, g.dy[y0:y1], g.dw, g.accumulate || x0 > 0}
+		sharePatches(s, ProductCost(rows, g.F, part.N*g.OH*g.OW), rows, g.F, some, weightGrad.withZeros)
+	})
 }
 
 // WeightGradRows computes rows lo to hi of what [Convs.WeightGrad] does, on the calling thread. It treats dw as a

@@ -12,8 +12,8 @@ import "fmt"
 // The sum is over ky, then kx, and only over elements inside x: there is no zero padding, so infinite weights at the edge of an
 // image don't produce NaN.
 //
-// A layer calls Forward for each sample; backwards WeightGrad for each sample with accumulate
-// from the second on, so that the chains of dw run over all pixels of all samples, and
+// A layer calls Forward for each sample; backwards WeightGrad for some samples at a time with accumulate
+// from the second call on, so that the chains of dw run over all pixels of all samples, and
 // InputGrad for each sample. The bias' gradient is SumRows of dy.
 type Depthwise struct {
 	H, W, C   int
@@ -57,37 +57,43 @@ func (g Depthwise) Forward(s *Scratch, x, w, bias []float32, relu bool, y []floa
 	s.merge(y, to, g.M)
 }
 
-// WeightGrad computes the weight gradient, or adds to it if accumulate:
+// WeightGrad computes the weight gradient of one or more samples, or adds to it if accumulate:
 //
 //	for ky, kx, c, m:
 //		s := +0, or dw[ky,kx,c,m] if accumulate
-//		for oy, ox with x[oy*SH+ky*DH-Top, ox*SW+kx*DW-Left] within the image:
+//		for each sample, oy, ox with x[oy*SH+ky*DH-Top, ox*SW+kx*DW-Left] within the image:
 //			s = fma(x[.., c], dy[oy,ox,c*M+m], s)
 //		dw[ky,kx,c,m] = s
 func (g Depthwise) WeightGrad(s *Scratch, x, dy, dw []float32, accumulate bool) {
-	g.check("Depthwise.WeightGrad", len(x), len(dw), len(dy))
+	n := max(1, len(x)/max(1, g.H*g.W*g.C))
+	g.check("Depthwise.WeightGrad", len(x)/n, len(dw), len(dy)/n)
+	same("Depthwise.WeightGrad: x", len(x), n*g.H*g.W*g.C)
+	same("Depthwise.WeightGrad: dy", len(dy), n*g.OH*g.OW*g.C*g.M)
 	start(dw, accumulate)
 	l := g.forward(s)
 	f := filtering{c: g.C}
 	dy, to := s.split(0, dy, g.M), s.split(1, dw, g.M)
 	for m := range g.M {
 		f.x, f.w, f.y = x, part(to, m, g.M), part(dy, m, g.M)
-		ShareLines(s, Static(s.Threads(g.Cost())), g.C, strips{l, f}, strips.weightGrad)
+		ShareLines(s, Static(s.Threads(Cost(n)*g.Cost())), g.C, strips{l, f, n}, strips.weightGrad)
 	}
 	s.merge(dw, to, g.M)
 }
 
-// strips are those of a whole sample.
+// strips are those of some whole samples.
 type strips struct {
 	*layout
 	filtering
+	samples int
 }
 
 // weightGrad adds to the weight gradient of channels lo to hi.
 func (a strips) weightGrad(_ *Scratch, lo, hi int) {
-	f := a.filtering
-	f.x, f.w, f.y, f.c = f.x[lo:], f.w[lo:], f.y[lo:], hi-lo
-	a.each(f, gradBlock, filterGradKernel.run)
+	for i := range a.samples {
+		f := a.filtering
+		f.x, f.w, f.y, f.c = part(f.x, i, a.samples)[lo:], f.w[lo:], part(f.y, i, a.samples)[lo:], hi-lo
+		a.each(f, gradBlock, filterGradKernel.run)
+	}
 }
 
 // Cost is that of Forward, or of one of the gradients. Each multiply-add loads its operands, so it takes about four of a product.

@@ -31,7 +31,8 @@ type Scratch struct {
 
 	readers int // how many tiles read a column of b
 
-	team     Team // nil if there is none, and during a shared loop
+	team     Team  // nil if there is none, and during a shared loop
+	loops    []any // see sharedLoopOf
 	rooms    [Rooms][]float32
 	wideRoom []float64
 	links    []Link

@@ -35,7 +35,11 @@ type columnSums struct {
 
 func (c columnSums) add(s *Scratch, what string) {
 	checkRows(what, len(c.x), len(c.mean))
-	ShareLines(s, Static(s.Threads(PassCost(len(c.x)))), len(c.mean), c, columnSums.columns)
+	threads := s.Threads(PassCost(len(c.x)))
+	if threads == 2 && len(c.x) <= CachedFloats { // fetching the rows from the caller's cache costs more than it saves
+		threads = 1
+	}
+	ShareLines(s, Static(threads), len(c.mean), c, columnSums.columns)
 }
 
 func (c columnSums) columns(_ *Scratch, first, end int) {

@@ -46,6 +46,9 @@ func (s *Scratch) Dynamic(cost Cost) Division {
 // LeastPart is the cost of about 1.5 µs, below which handing over a part takes as long as computing it.
 const LeastPart Cost = 1 << 16
 
+// CachedFloats is about how many float32 stay in the caches of a thread from one loop to the next.
+const CachedFloats = 1 << 21
+
 // Static divides work into one part for each thread. That suits work in which each part has a cost of its own, such as reading all
 // weights.
 func Static(threads int) Division { return Division{threads, 1} }
@@ -69,14 +72,47 @@ func (d Division) Coarse() Division { return Static(d.threads) }
 //
 // do receives its arguments as args. A closure would be allocated even if the loop is not parallel.
 func Share[A any](s *Scratch, d Division, n int, args A, do func(args A, s *Scratch, lo, hi int)) {
-	if !d.Divides(n) {
+	shareUnits(s, d, n, 1, args, do)
+}
+
+// shareUnits is Share for ranges that begin at multiples of a unit.
+func shareUnits[A any](s *Scratch, d Division, n, unit int, args A, do func(args A, s *Scratch, lo, hi int)) {
+	units := (n + unit - 1) / unit
+	if !d.Divides(units) {
 		do(args, s, 0, n)
 		return
 	}
-	team, parts, shared := s.team, min(n, d.Parts()), args
+	team, l := s.team, sharedLoopOf[A](s)
+	l.args, l.do, l.n, l.unit, l.units, l.parts = args, do, n, unit, units, min(units, d.Parts())
 	s.team = nil
-	team.Run(s, min(d.threads, parts), parts, func(s *Scratch, i int) { do(shared, s, cutAt(n, i, parts), cutAt(n, i+1, parts)) })
+	team.Run(s, min(d.threads, l.parts), l.parts, l.doPart)
 	s.team = team
+	*l = sharedLoop[A]{doPart: l.doPart} // drop the references to the caller's memory
+}
+
+// sharedLoop holds the arguments of shareUnits for the other threads.
+type sharedLoop[A any] struct {
+	args                  A
+	do                    func(args A, s *Scratch, lo, hi int)
+	n, unit, units, parts int
+
+	doPart func(s *Scratch, part int) // the method part, allocated once
+}
+
+// sharedLoopOf returns the loop of a Scratch for a type of arguments. Only its first use allocates.
+func sharedLoopOf[A any](s *Scratch) *sharedLoop[A] {
+	for _, known := range s.loops {
+		if l, ok := known.(*sharedLoop[A]); ok {
+			return l
+		}
+	}
+	l := new(sharedLoop[A])
+	l.doPart, s.loops = l.part, append(s.loops, l)
+	return l
+}
+
+func (l *sharedLoop[A]) part(s *Scratch, i int) {
+	l.do(l.args, s, cutAt(l.units, i, l.parts)*l.unit, min(cutAt(l.units, i+1, l.parts)*l.unit, l.n))
 }
 
 // cutAt returns where part i of n items begins.
@@ -87,19 +123,7 @@ const lineFloats = lineBytes / 4
 
 // ShareLines is [Share] for the elements of a vector, or the columns of a matrix: ranges begin at multiples of a cache line.
 func ShareLines[A any](s *Scratch, d Division, n int, args A, do func(args A, s *Scratch, lo, hi int)) {
-	type loop struct {
-		n    int
-		args A
-		do   func(A, *Scratch, int, int)
-	}
-	lines := (n + lineFloats - 1) / lineFloats
-	if !d.Divides(lines) {
-		do(args, s, 0, n)
-		return
-	}
-	Share(s, d, lines, loop{n, args, do}, func(l loop, s *Scratch, lo, hi int) {
-		l.do(l.args, s, lo*lineFloats, min(hi*lineFloats, l.n))
-	})
+	shareUnits(s, d, n, lineFloats, args, do)
 }
 
 // patch is a part of a matrix: rows i0 to i1 and columns j0 to j1.
@@ -184,6 +208,17 @@ func (w patchwork) patch(i int) patch {
 		cutAt(w.m, row, w.down), cutAt(w.m, row+1, w.down),
 		cutAt(units, col, w.across) * w.unit, min(w.n, cutAt(units, col+1, w.across)*w.unit),
 	}
+}
+
+// Patch returns the rows and columns of patch i of a product [m,n] that the given number of threads share. The last
+// patches may be empty.
+func Patch(m, n, threads, i int) (i0, i1, j0, j1 int) {
+	w := patchworkOf(m, n, threads)
+	if i >= w.down*w.across {
+		return 0, 0, 0, 0
+	}
+	p := w.patch(i)
+	return p.i0, p.i1, p.j0, p.j1
 }
 
 // Rooms is the number of buffers that a Scratch has for its callers.

@@ -66,10 +66,12 @@ func (g Winograd) Filter(s *Scratch, u, w []float32) { filterPass{g, u, w}.run(s
 
 // TransposedFilter computes u for InputGrad: each of its matrices is [F, C].
 func (g Winograd) TransposedFilter(s *Scratch, u, w []float32) {
-	turned, n := grow(&s.parts, len(w)), g.C*g.F
-	for tap := range 9 {
-		packTransposed(turned[tap*n:], w[tap*n:], g.F, g.C, g.F)
-	}
+	turned := grow(&s.parts, len(w))
+	Share(s, s.Dynamic(PassCost(len(w))), 9, filterPass{g, turned, w}, func(g filterPass, _ *Scratch, lo, hi int) {
+		for tap, n := lo, g.C*g.F; tap < hi; tap++ {
+			packTransposed(g.u[tap*n:], g.w[tap*n:], g.F, g.C, g.F)
+		}
+	})
 	g.Filter(s, u, turned)
 }
 
@@ -173,7 +175,7 @@ func (g Winograd) images(what string, x, y []float32) (in, out tiledImages) {
 // eachBlock calls do for some rows of tiles at a time, with memory for those of a and of b.
 func (g Winograd) eachBlock(s *Scratch, a, b tiledImages, do func(a, b tileBlock)) {
 	rows, threads := g.N*a.down, s.Threads(Cost(g.N)*g.Cost())
-	some := even(rows, (threads*g.blockTiles()+a.across-1)/a.across, 1)
+	some := even(rows, (threads*g.blockTiles()+a.across-1)/a.across, threads) // as many rows for each thread
 	for lo := 0; lo < rows; lo += some {
 		hi := min(lo+some, rows)
 		do(a.block(&s.tiles.first, lo, hi), b.block(&s.tiles.second, lo, hi))

@@ -44,11 +44,14 @@ func (t *Team) helps() bool { return t.awake() > t.busyThreads() }
 func (t *Team) busyThreads() int { return max(1, int(t.busy.Load())) }
 
 // Run implements [kernel.Team]. threads is at most what Free can return.
+//
+// The caller begins with the last parts. So if it has to finish a sum over all parts afterwards, their operands are in
+// its cache.
 func (s *Submitter) Run(own *kernel.Scratch, threads, parts int, do func(s *kernel.Scratch, part int)) {
 	t := s.team
 	s.loop.open(threads, parts, do)
 	t.post(min(t.cpus, threads*t.busyThreads()))
-	s.loop.work(own, 0)
+	s.loop.work(own, threads-1)
 	s.loop.close(&s.spinner, t.mayPoll)
 }
 

@@ -188,11 +188,12 @@ func (t *Team) work(h *thread) (found bool) {
 	if t.tasks.work(&h.scratch, h.index) {
 		return true
 	}
+	lane := (h.index + len(t.threads) - 1) % len(t.threads) // see Submitter.Run
 	used := int(t.used.Load())
 	for i := range used { // each thread begins with another submitter
-		found = t.submitters[(h.index+i)%used].loop.work(&h.scratch, h.index) || found
+		found = t.submitters[(h.index+i)%used].loop.work(&h.scratch, lane) || found
 	}
-	return t.submitters[len(t.threads)].loop.work(&h.scratch, h.index) || found
+	return t.submitters[len(t.threads)].loop.work(&h.scratch, lane) || found
 }
 
 // polls reports whether threads without work may poll for it.
