@@ -5,7 +5,6 @@ import (
 	"math"
 	"runtime"
 	"slices"
-	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
@@ -97,7 +96,7 @@ func (s *Step) unpackTrailers(slots []program.Tensor, trailers [][]byte) {
 
 // storeState writes the results of an update to the state, and returns the remaining ones. slots are its inputs.
 func (s *Step) storeState(start Start, slots, results []program.Tensor, parallel ParallelFor) (logs []program.Tensor) {
-	const pieceBytes = 256 << 10
+	const leastBytes, pieceBytes = 16 << 10, 256 << 10
 	type piece struct{ dst, src []byte }
 	var pieces []piece // of large variables
 	for i := range s.program.variables {
@@ -108,7 +107,7 @@ func (s *Step) storeState(start Start, slots, results []program.Tensor, parallel
 		} else if !isReplaced {
 			continue
 		}
-		if v.Shape.Type != program.Float32 || len(next.Data) < pieceBytes {
+		if v.Shape.Type != program.Float32 || len(next.Data) < leastBytes {
 			v.store(v.of(start.State), next.Data)
 			continue
 		}
@@ -140,8 +139,8 @@ func (s *Step) logsOf(logs []program.Tensor) []float64 {
 
 // loopTeam is a kernel.Team on a ParallelFor.
 type loopTeam struct {
-	parallel  ParallelFor
-	scratches []kernel.Scratch
+	parallel ParallelFor
+	free     chan *kernel.Scratch // one for each thread that can run
 }
 
 func (t *loopTeam) Threads(cost kernel.Cost) int {
@@ -149,14 +148,17 @@ func (t *loopTeam) Threads(cost kernel.Cost) int {
 	return int(max(1, min(cost/leastShare, kernel.Cost(runtime.GOMAXPROCS(0)))))
 }
 
+// Run makes a call for each part, since a team does not wake its threads for a few calls.
 func (t *loopTeam) Run(_ *kernel.Scratch, threads, parts int, do func(s *kernel.Scratch, part int)) {
-	if len(t.scratches) < threads {
-		t.scratches = make([]kernel.Scratch, threads)
-	}
-	var next atomic.Int64
-	t.parallel(threads, func(thread int) {
-		for part := next.Add(1) - 1; part < int64(parts); part = next.Add(1) - 1 {
-			do(&t.scratches[thread], int(part))
+	if cap(t.free) < threads {
+		t.free = make(chan *kernel.Scratch, threads)
+		for range threads {
+			t.free <- new(kernel.Scratch)
 		}
+	}
+	t.parallel(parts, func(part int) {
+		s := <-t.free
+		do(s, part)
+		t.free <- s
 	})
 }

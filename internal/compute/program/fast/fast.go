@@ -15,6 +15,7 @@
 //     Runs of arithmetic take one pass (chain.go), and cheap values are computed again instead of being stored.
 //   - Scheduling (schedule.go) and placement (memory.go) give each tensor an offset in one arena. A result overwrites
 //     an operand where it can, also the state of a While (control.go).
+//   - Bundling (bundle.go) joins small independent loops, so that threads can share them.
 //
 // Threads divide the elements of a result, never a sum, and no simplification changes a bit.
 package fast
@@ -85,6 +86,7 @@ func Compile(f *program.Function, options Options) *Plan {
 	steps := schedule(g.steps(outputs))
 	placeAll(arena, steps, lastReads(steps))
 	c.resolvePlaces()
+	steps = bundleSteps(steps)
 
 	reports := reportsAfter(steps, options.Reported, 1+len(inputs))
 	for _, s := range steps {

@@ -128,6 +128,10 @@ func tasksOfType[T task](tasks []task) (found []T) {
 			found = append(found, wanted)
 		}
 		switch t := t.(type) {
+		case *bundle:
+			for _, m := range t.members {
+				found = append(found, tasksOfType[T]([]task{m.loop})...)
+			}
 		case *while:
 			found = append(found, tasksOfType[T](slices.Concat(t.condition, t.prologue, t.body))...)
 		case *conditional:

@@ -57,10 +57,12 @@ func (o *operand) of(w *Workspace, room []byte, lo, hi int) []byte {
 func elementCost(operations int) kernel.Cost { return kernel.PassCost(2+operations) / 3 }
 
 func (l *loop) run(w *Workspace) error {
-	items := l.len / l.span * ceilDiv(l.span, l.chunk)
+	items := l.items()
 	w.share(l, items, l.cost*kernel.Cost(l.len/items))
 	return nil
 }
+
+func (l *loop) items() int { return l.len / l.span * ceilDiv(l.span, l.chunk) }
 
 // start returns the first element of an item.
 func (l *loop) start(item int) int {

@@ -113,14 +113,15 @@ type filterGradient struct {
 	rows int // of one tap along the depth
 }
 
-// filterRowsPerItem is the height of the kernels' tiles, or a multiple of it.
-const filterRowsPerItem = 12
+// filterRowsPerItem is the least height of a tile that keeps the multipliers busy.
+const filterRowsPerItem = 4
 
 func (f *filterGradient) run(w *Workspace) error {
-	items := ceilDiv(f.depth.Taps*f.rows, filterRowsPerItem)
-	if f.depthwise {
-		items = 1
+	if f.depthwise { // the kernel splits the channels
+		w.shareKernels(f, 1)
+		return nil
 	}
+	items := ceilDiv(f.depth.Taps*f.rows, filterRowsPerItem)
 	w.shareCoarsely(f, items, kernel.ProductCost(filterRowsPerItem, f.other.len(), 1))
 	return nil
 }

@@ -141,9 +141,28 @@ func (p *matrixProduct) strips() int {
 
 func (p *matrixProduct) run(w *Workspace) error {
 	const callCost = 4000
-	strips := p.strips()
-	w.share(p, p.c.len()*strips, (kernel.ProductCost(p.m, max(p.n, 8), p.k)+callCost)/kernel.Cost(strips))
+	strips, cost := p.strips(), kernel.ProductCost(p.m, max(p.n, 8), p.k)+callCost
+	if p.c.len() == 1 {
+		if threads := w.threads(cost); threads > 1 && strips < partsPerThread*threads {
+			w.patches = threads
+			w.share(productPatches{p}, threads, cost/kernel.Cost(threads))
+			return nil
+		}
+	}
+	w.share(p, p.c.len()*strips, cost/kernel.Cost(strips))
 	return nil
+}
+
+// productPatches is a single product with too few strips for its threads, such as the gradient of a layer's weights.
+// Its items are Workspace.patches parts of c, which divide both its rows and its columns.
+type productPatches struct{ *matrixProduct }
+
+func (p productPatches) compute(w *Workspace, s *kernel.Scratch, lo, hi int) {
+	for i := lo; i < hi; i++ {
+		if i0, i1, j0, j1 := kernel.Patch(p.m, p.n, w.patches, i); i0 < i1 && j0 < j1 {
+			p.patch(w, s, 0, i0, i1, j0, j1)
+		}
+	}
 }
 
 func (p *matrixProduct) compute(w *Workspace, s *kernel.Scratch, lo, hi int) {

@@ -15,10 +15,11 @@ const (
 	maxItemCost = 32 * checkCost
 )
 
-// share computes all items of a job, each of the given cost. A thread gets several parts, so that the others can take
-// over from it if it is late.
+// partsPerThread is the number of parts that a thread gets of a job, so that the others can take over if it is late.
+const partsPerThread = 4
+
+// share computes all items of a job, each of the given cost.
 func (w *Workspace) share(j job, items int, cost kernel.Cost) {
-	const partsPerThread = 4
 	w.divide(j, items, cost, partsPerThread, int(max(checkCost/max(cost, 1), 1)))
 }
 
@@ -28,10 +29,26 @@ func (w *Workspace) shareCoarsely(j job, items int, cost kernel.Cost) {
 	w.divide(j, items, cost, 1, items)
 }
 
-func (w *Workspace) divide(j job, items int, cost kernel.Cost, partsPerThread, batch int) {
+// threads returns how many threads should share work of a cost.
+func (w *Workspace) threads(cost kernel.Cost) int {
+	if w.team == nil {
+		return 1
+	}
+	return w.team.Threads(cost)
+}
+
+// shareKernels computes the items of a job one after another, and lets the threads share each call of a kernel. That
+// suits a job with fewer items than threads. Such a job checks for a stop itself.
+func (w *Workspace) shareKernels(j job, items int) {
+	w.scratch.ShareWith(w.team)
+	j.compute(w, &w.scratch, 0, items)
+	w.scratch.ShareWith(nil)
+}
+
+func (w *Workspace) divide(j job, items int, cost kernel.Cost, each, batch int) {
 	threads := 1
-	if w.team != nil && items > 1 {
-		threads = min(items, w.team.Threads(kernel.Cost(items)*min(cost, checkCost)))
+	if items > 1 {
+		threads = min(items, w.threads(kernel.Cost(items)*min(cost, checkCost)))
 	}
 	if threads < 2 && items <= batch {
 		j.compute(w, &w.scratch, 0, items)
@@ -42,7 +59,7 @@ func (w *Workspace) divide(j job, items int, cost kernel.Cost, partsPerThread, b
 		w.computePart(&w.scratch, 0)
 		return
 	}
-	w.parts = min(items, threads*partsPerThread)
+	w.parts = min(items, threads*each)
 	w.team.Run(&w.scratch, threads, w.parts, w.doPart)
 }
 

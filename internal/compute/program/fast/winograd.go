@@ -80,8 +80,12 @@ type winogradFilter struct {
 }
 
 func (f *winogradFilter) run(w *Workspace) error {
-	f.Filter(&w.scratch, w.floats(f.result), w.contiguous(&f.filters))
+	w.shareKernels(f, 1)
 	return nil
+}
+
+func (f *winogradFilter) compute(w *Workspace, s *kernel.Scratch, _, _ int) {
+	f.Filter(s, w.floats(f.result), w.contiguous(&f.filters))
 }
 
 // A winogradForward computes y. Its items are the images.
@@ -91,14 +95,21 @@ type winogradForward struct {
 }
 
 func (f *winogradForward) run(w *Workspace) error {
-	w.share(f, ceilDiv(f.N, f.together), kernel.Cost(f.together)*f.Cost())
+	switch {
+	case f.N < f.together*w.threads(kernel.Cost(f.N)*f.Cost()):
+		w.shareKernels(f, f.N)
+	case f.together > 1:
+		w.shareCoarsely(f, f.N, f.Cost())
+	default:
+		w.share(f, f.N, f.Cost())
+	}
 	return nil
 }
 
 func (f *winogradForward) compute(w *Workspace, s *kernel.Scratch, first, end int) {
 	size := f.OH * f.OW * f.F
-	for item := first; item < end; item++ {
-		lo, hi := item*f.together, min((item+1)*f.together, f.N)
+	for lo := first; lo < end && !w.stopped(); lo += f.together {
+		hi := min(lo+f.together, end)
 		part, x := f.read(w, s, lo, hi)
 		part.Forward(s, x, w.floats(f.filters), nil, false, w.floats(f.result)[lo*size:hi*size])
 	}
@@ -113,7 +124,11 @@ type winogradGradient struct {
 }
 
 func (g *winogradGradient) run(w *Workspace) error {
-	w.share(g, g.parts, kernel.Cost(g.N/g.parts)*g.Cost())
+	if 2*g.parts <= w.threads(kernel.Cost(g.N)*g.Cost()) {
+		w.shareKernels(g, g.parts)
+	} else {
+		w.share(g, g.parts, kernel.Cost(g.N/g.parts)*g.Cost())
+	}
 	return nil
 }
 

@@ -28,6 +28,7 @@ type Workspace struct {
 	job          job
 	items, parts int
 	batch        int // the number of items between two checks for a stop
+	patches      int // of a productPatches
 	shift        shift
 	doPart       func(s *kernel.Scratch, part int) // computePart, allocated once
 }
