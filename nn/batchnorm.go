@@ -207,27 +207,26 @@ func (b *batchNorm) apply(y, x []float32) {
 	})
 }
 
-// applyTo is like apply, but also stores in v what the activation's gradient is computed from. It returns v, or y if that is the
-// same.
-func (b *batchNorm) applyTo(y, v, x []float32) []float32 {
+// applyTo is like apply, but also stores in v what the activation's gradient is computed from. If that is
+// its output, v must be y.
+func (b *batchNorm) applyTo(y, v, x []float32) {
 	if !b.end.ofInput {
 		b.apply(y, x)
-		return y
+		return
 	}
 	b.blocks(len(x), func(lo, hi int) {
 		b.normalize(v[lo:hi], x[lo:hi])
 		b.end.apply(y[lo:hi], v[lo:hi])
 	})
-	return v
 }
 
 func (b *batchNorm) normalize(y, x []float32) {
 	kernel.NormLimit(y, x, b.at, b.factors[:b.c], b.factors[b.c:2*b.c], b.limits)
 }
 
-// back propagates rows of the gradient at y through the activation. A leading part also adds them to the gradients of gamma and
-// beta. x holds the same rows of the input, and v what applyTo returned for them, or nil if it wasn't called. The chunks of a part
-// arrive in order.
+// back propagates rows of the gradient at y through the activation. A leading part also adds them to the gradients of
+// gamma and beta. x holds the same rows of the input, and v what applyTo stored for them, or nil if it wasn't called.
+// The chunks of a part arrive in order.
 func (b *batchNorm) back(p part, dy, v, x []float32) {
 	if b == nil || b.frozen && b.end.gradient == nil {
 		return
@@ -273,7 +272,11 @@ func (b *batchNorm) addRows(s *kernel.Scratch, dy, x []float32) {
 // and dx_ij = gamma_j·s_j·dy_ij with moving statistics. Here dy is the gradient before the activation.
 func (b *batchNorm) backward(w *Workspace, dy []float32) []float32 {
 	if !b.read {
-		pass(w, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) {
+		d := w.scratch.Dynamic(kernel.PassCost(len(dy)))
+		if w.splitsInHalves(kernel.PassCost(b.width), 2*b.width) {
+			d = d.Coarse()
+		}
+		divide(w, d, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) {
 			var v []float32
 			if !b.end.ofInput {
 				v = p.rows(b.y, b.c)

@@ -148,6 +148,7 @@ type conv struct {
 	x, y []float32
 
 	weights, weightsGrad []float32 // during a pass, in the form that it needs
+	biasGrad             []float32 // during a backward pass
 }
 
 // convOf returns the convolution with the given kernel size and the window geometry of a pooling. For a 1×1 kernel the image is
@@ -172,11 +173,35 @@ func (c conv) bind(mem *arena, maxBatch int) op {
 
 // division returns how n samples are split among threads. Small samples are computed together, so they make few parts.
 func (c *conv) division(w *Workspace, n int) kernel.Division {
+	if c.hasFewPixels(w) {
+		return kernel.Division{}
+	}
+	if c.splitsInHalves(w) {
+		return kernel.Static(2)
+	}
 	d := w.bySamples(n, c.cost())
 	if c.together() > 1 {
 		return d.Coarse()
 	}
 	return d
+}
+
+// hasFewPixels reports whether the weights of a 1×1 convolution are much larger than its batch. Threads then split the
+// weights, so that each reads only a part of them.
+func (c *conv) hasFewPixels(w *Workspace) bool {
+	g := c.shape
+	isProduct := g.KH*g.KW*g.H*g.OH == 1 && g.W == g.OW && g.SW == 1 && g.Top+g.Left == 0
+	return isProduct && c.together() > 1 && 2*w.n*(convIn(g)+convOut(g)) <= c.kernel.Len
+}
+
+// splitsInHalves is [Workspace.splitsInHalves], unless moving the weights between the caches costs more than moving
+// the samples.
+func (c *conv) splitsInHalves(w *Workspace) bool {
+	floats, weights := convIn(c.shape)+convOut(c.shape), c.kernel.Len
+	if c.winograd {
+		weights = kernel.Winograd{Conv: c.shape}.FilterLen()
+	}
+	return weights <= w.n*floats && w.splitsInHalves(c.cost(), floats)
 }
 
 func (c *conv) forward(w *Workspace, x []float32) []float32 {
@@ -226,7 +251,7 @@ func (c *conv) backward(w *Workspace, dy []float32) []float32 {
 	if c.together() == 1 || c.winograd {
 		some = c.samplesPerPass(w)
 	}
-	return convBack{conv: c}.run(w, dy, some, w.work)
+	return convBack{conv: c, dy: dy}.run(w, some, w.work)
 }
 
 // samplesPerPass returns how many samples the backward pass takes at a time.
@@ -238,15 +263,13 @@ func (c *conv) samplesPerPass(w *Workspace) int {
 	return some
 }
 
-// convBack is the backward pass of a convolution. dW and db are accumulated sequentially over the pixels of all samples. So it
-// takes a few samples at a time, and parallelizes first over the samples, then over the weights:
-//
-//	for each sample    dy ─► d ─► dx      x ─► read
-//	for each weight    dW += readᵀ·d
+// convBack is the backward pass of a convolution, for a few samples at a time. It implements [gradientSteps].
 type convBack struct {
 	*conv
 	pooled *pooledConv // nil if there is no pooling
-	dx     []float32   // nil if no operation before this one needs dx
+	dy     []float32
+	dx     []float32 // nil if no operation before this one needs dx
+	turned []float32 // the weights in the form that inputGrad needs; nil if propagate reads them in place
 
 	convInput           // of the current samples
 	first     int       // index of the first of them
@@ -254,28 +277,35 @@ type convBack struct {
 }
 
 // run returns dx. room is as in weightsRoom.
-func (c convBack) run(w *Workspace, dy []float32, some int, room []float32) []float32 {
+func (c convBack) run(w *Workspace, some int, room []float32) []float32 {
 	in, out := convIn(c.shape), convOut(c.shape)
+	c.turned = c.prepareBackward(w, room)
 	if c.inner {
 		c.dx = w.otherGrad(w.n * in)
 	}
-	c.prepareBackward(w, room)
+	if c.inner && !c.frozen && c.splitsInHalves(w) {
+		c.begin(w, w.n)
+		inHalves(w, c.together(), c)
+		c.before.addGradients(&w.scratch, c.dx, c.x[:w.n*in])
+		c.learned(w)
+		return c.dx
+	}
+	if c.hasFewPixels(w) && c.pooled == nil { // the product transposes the weights in its cache
+		c.turned = nil
+	} else if c.inner {
+		c.turn(&w.scratch, c.turned, c.kernel.of(w.params))
+	}
 	for ; c.first < w.n; c.first += some {
 		end := min(c.first+some, w.n)
 		n := end - c.first
-		if c.pooled == nil {
-			c.d = rows(dy, c.first, end, out)
-		} else {
-			c.d = w.buffer(workBuffer, w.work[:c.pooled.buffer()], n*out)
-		}
-		c.convInput = c.recompute(w, rows(c.x, c.first, end, in), c.frozen)
+		c.begin(w, end)
 		d := c.division(w, n)
 		if !c.inner {
 			d = w.scratch.Dynamic(kernel.PassCost(n * out))
 		}
-		divide(w, d, n, c, nil, dy, convBack.samples)
+		divide(w, d, n, c, nil, nil, convBack.samples)
 		if !c.frozen {
-			c.learn(w, kernel.Convs{Conv: c.shape, N: n}, c.read, c.d, c.first > 0)
+			c.learn(&w.scratch, c.first, end)
 		}
 		if c.inner {
 			c.before.addGradients(&w.scratch, c.dx[:end*in], c.x[:end*in])
@@ -285,32 +315,74 @@ func (c convBack) run(w *Workspace, dy []float32, some int, room []float32) []fl
 	return c.dx
 }
 
+// begin gets the buffers for the samples from c.first to end.
+func (c *convBack) begin(w *Workspace, end int) {
+	if out := convOut(c.shape); c.pooled == nil {
+		c.d = rows(c.dy, c.first, end, out)
+	} else {
+		c.d = w.buffer(workBuffer, w.work[:c.pooled.buffer()], (end-c.first)*out)
+	}
+	c.convInput = c.recompute(w, rows(c.x, c.first, end, convIn(c.shape)), c.frozen)
+}
+
 // samples computes d, read and dx.
 func (c convBack) samples(p part) {
-	in, out := convIn(c.shape), convOut(c.shape)
 	some := 1
 	if c.together() > 1 && c.pooled == nil {
 		some = p.hi - p.lo
 	}
-	for i := p.lo; i < p.hi; i += some {
-		lo, hi := c.first+i, c.first+i+some
-		x, d := rows(c.x, lo, hi, in), rows(c.d, i, i+some, out)
-		if c.pooled != nil {
-			c.pooled.pool.MaxGrad(c.pooled.gradient(p.src, lo), row(c.pooled.from, lo, poolOut(c.pooled.pool)), d)
-		} else {
-			y := rows(c.y, lo, hi, out)
-			c.after.inputGrad(d, y)
-			if c.relu {
-				kernel.ReLUGrad(d, d, y)
-			}
-		}
-		v := c.convInput.fill(c.before, i*in, x)
+	for i := c.first + p.lo; i < c.first+p.hi; i += some {
+		c.prepare(p, i, i+some)
 		if c.inner {
-			dx := rows(c.dx, lo, hi, in)
-			c.inputGrad(p, kernel.Convs{Conv: c.shape, N: some}, d, dx)
-			c.before.back(p, dx, v, x)
+			c.propagate(p, i, i+some)
 		}
 	}
+}
+
+// gradient returns the part of d that belongs to some samples.
+func (c convBack) gradient(lo, hi int) []float32 {
+	return rows(c.d, lo-c.first, hi-c.first, convOut(c.shape))
+}
+
+func (c convBack) prepare(_ part, lo, hi int) {
+	if c.pooled != nil {
+		for i := lo; i < hi; i++ {
+			from := row(c.pooled.from, i, poolOut(c.pooled.pool))
+			c.pooled.pool.MaxGrad(c.pooled.gradient(c.dy, i), from, c.gradient(i, i+1))
+		}
+	} else {
+		d, y := c.gradient(lo, hi), rows(c.y, lo, hi, convOut(c.shape))
+		c.after.inputGrad(d, y)
+		if c.relu {
+			kernel.ReLUGrad(d, d, y)
+		}
+	}
+	in := convIn(c.shape)
+	c.fill(c.before, (lo-c.first)*in, rows(c.x, lo, hi, in))
+}
+
+func (c convBack) propagate(p part, lo, hi int) {
+	in := convIn(c.shape)
+	dx := rows(c.dx, lo, hi, in)
+	if g := c.shape; c.turned == nil {
+		weights := c.kernel.of(p.w.params)
+		kernel.Gemm(p.s, false, true, (hi-lo)*g.W, g.C, g.F, c.gradient(lo, hi), g.F, weights, g.F, dx, g.C, false)
+	} else {
+		c.inputGrad(p.s, kernel.Convs{Conv: g, N: hi - lo}, c.gradient(lo, hi), c.turned, dx)
+	}
+	c.before.back(p, dx, c.activations((lo-c.first)*in, len(dx)), rows(c.x, lo, hi, in))
+}
+
+func (c convBack) learn(s *kernel.Scratch, lo, hi int) {
+	read := rows(c.read, lo-c.first, hi-c.first, convIn(c.shape))
+	c.addGradient(s, kernel.Convs{Conv: c.shape, N: hi - lo}, read, c.gradient(lo, hi), lo > 0)
+}
+
+// beginHalf gives the thread its own form of the weights, which is faster than reading the other thread's.
+func (c convBack) beginHalf(p part) gradientSteps {
+	c.turned = p.buffer(workBuffer, c.turned, len(c.turned))
+	c.turn(p.s, c.turned, c.kernel.of(p.w.params))
+	return c
 }
 
 // pooledConv is a convolution fused with the max pooling after it. The convolution's output, which may be much larger than the
@@ -434,15 +506,17 @@ func (c *pooledConv) gradient(dy []float32, i int) []float32 {
 func (c *pooledConv) backward(w *Workspace, dy []float32) []float32 {
 	in := convIn(c.shape)
 	if some := c.samplesPerPass(w); c.inner || c.winograd || some > 1 {
-		return convBack{conv: &c.conv, pooled: c}.run(w, dy, some, w.work[c.buffer():])
+		return convBack{conv: &c.conv, pooled: c, dy: dy}.run(w, some, w.work[c.buffer():])
 	}
+	c.prepareBackward(w, w.work[c.buffer():])
 	for i := 0; i < w.n && !c.frozen; i++ { // without dx, a single thread needs only a band at a time
 		x, d, from := row(c.x, i, in), c.gradient(dy, i), row(c.from, i, poolOut(c.pool))
 		for at := 0; at < c.pool.OH; at += c.rows {
 			b := c.band(at, c.rows)
 			m := w.work[:convOut(b.conv)]
 			b.pool.MaxGrad(d[b.y0:b.y1], from[b.y0:b.y1], m)
-			c.learn(w, kernel.Convs{Conv: b.conv, N: 1}, c.input(part{w: w, s: &w.scratch}, x[b.x0:b.x1]), m, i+at > 0)
+			read := c.input(part{w: w, s: &w.scratch}, x[b.x0:b.x1])
+			c.addGradient(&w.scratch, kernel.Convs{Conv: b.conv, N: 1}, read, m, i+at > 0)
 		}
 	}
 	c.learned(w)

@@ -42,13 +42,21 @@ func (b *fusedNorms) recompute(w *Workspace, x []float32, frozen bool) convInput
 	}
 }
 
-// fill applies the batch normalization before the convolution to x, and stores the result as the convolution's input from element at on. It
-// returns the values from which before.back computes the gradient of the activation, or nil if no normalization is fused.
-func (r convInput) fill(before *batchNorm, at int, x []float32) (v []float32) {
+// fill applies the batch normalization before the convolution to x, and stores the result as the convolution's input
+// from element at on.
+func (r convInput) fill(before *batchNorm, at int, x []float32) {
+	if r.v != nil {
+		before.applyTo(r.read[at:][:len(x)], r.v[at:][:len(x)], x)
+	}
+}
+
+// activations returns n of the values from which before.back computes the gradient of the activation, from element at
+// on. It returns nil if fill computes none.
+func (r convInput) activations(at, n int) []float32 {
 	if r.v == nil {
 		return nil
 	}
-	return before.applyTo(r.read[at:][:len(x)], r.v[at:][:len(x)], x)
+	return r.v[at:][:n]
 }
 
 // bandOf returns how many output values of a sample to compute at a time, so that they and their inputs stay in the cache.

@@ -59,43 +59,52 @@ func (c *conv) convolve(p part, g kernel.Convs, x, y []float32) {
 	}
 }
 
-// prepareBackward sets c.weights for inputGrad, and c.weightsGrad for learn.
-func (c *conv) prepareBackward(w *Workspace, room []float32) {
-	g := kernel.Winograd{Conv: c.shape}
-	if c.winograd {
-		c.weights, c.weightsGrad = room[:g.FilterLen()], room[g.FilterLen():][:g.FilterLen()]
+// prepareBackward sets the gradients for addGradient, and returns the room for turn.
+func (c *conv) prepareBackward(w *Workspace, room []float32) (turned []float32) {
+	if !c.frozen {
+		c.weightsGrad, c.biasGrad = c.kernel.of(w.grads), c.bias.orNil(w.grads)
 	}
-	switch {
-	case !c.inner:
+	switch n := (kernel.Winograd{Conv: c.shape}).FilterLen(); {
 	case c.winograd:
-		g.TransposedFilter(&w.scratch, c.weights, c.kernel.of(w.params))
-	default:
-		c.weights = room[:c.kernel.Len]
-		c.shape.Flip(&w.scratch, c.weights, c.kernel.of(w.params))
+		c.weightsGrad = room[n:][:n]
+		return room[:n]
+	case c.inner:
+		return room[:c.kernel.Len]
 	}
+	return nil
 }
 
-func (c *conv) inputGrad(p part, g kernel.Convs, dy, dx []float32) {
+// turn computes the form of the weights that inputGrad needs.
+func (c *conv) turn(s *kernel.Scratch, turned, weights []float32) {
 	if c.winograd {
-		kernel.Winograd(g).InputGrad(p.s, dy, c.weights, dx)
+		kernel.Winograd{Conv: c.shape}.TransposedFilter(s, turned, weights)
 	} else {
-		g.InputGrad(p.s, dy, c.weights, dx)
+		c.shape.Flip(s, turned, weights)
 	}
 }
 
-// learn computes the gradient of the parameters, or adds to it if more, from x and from d, the gradient of the output.
-func (c *conv) learn(w *Workspace, g kernel.Convs, x, d []float32, more bool) {
+func (c *conv) inputGrad(s *kernel.Scratch, g kernel.Convs, dy, turned, dx []float32) {
 	if c.winograd {
-		kernel.Winograd(g).WeightGrad(&w.scratch, x, d, c.weightsGrad, more)
+		kernel.Winograd(g).InputGrad(s, dy, turned, dx)
 	} else {
-		g.WeightGrad(&w.scratch, x, d, c.kernel.of(w.grads), more)
-	}
-	if c.bias.Len > 0 {
-		w.scratch.SumRows(c.bias.of(w.grads), d, more)
+		g.InputGrad(s, dy, turned, dx)
 	}
 }
 
-// learned completes the gradient of the parameters after the last call of learn.
+// addGradient computes the gradient of the parameters, or adds to it if more, from x and from d, the gradient of the
+// output.
+func (c *conv) addGradient(s *kernel.Scratch, g kernel.Convs, x, d []float32, more bool) {
+	if c.winograd {
+		kernel.Winograd(g).WeightGrad(s, x, d, c.weightsGrad, more)
+	} else {
+		g.WeightGrad(s, x, d, c.weightsGrad, more)
+	}
+	if c.biasGrad != nil {
+		s.SumRows(c.biasGrad, d, more)
+	}
+}
+
+// learned completes the gradient of the parameters after the last call of addGradient.
 func (c *conv) learned(w *Workspace) {
 	if c.frozen {
 		return

@@ -194,7 +194,11 @@ func (d depthwise) bind(mem *arena, maxBatch int) op {
 func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 	d.x, d.y = x, w.output(w.n*d.out())
 	d.after.begin(w)
-	divide(w, w.scratch.Dynamic(kernel.Cost(w.n)*d.shape.Cost()), w.n, d, d.y, x, func(d *depthwise, p part) {
+	division := w.scratch.Dynamic(kernel.Cost(w.n) * d.shape.Cost())
+	if d.splitsInHalves(w) {
+		division = division.Coarse()
+	}
+	divide(w, division, w.n, d, d.y, x, func(d *depthwise, p part) {
 		in, out := d.in(), d.out()
 		W, bias, band := d.kernel.of(p.w.params), d.bias.orNil(p.w.params), out
 		if d.any() {
@@ -210,24 +214,37 @@ func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 	return d.y
 }
 
+func (d *depthwise) splitsInHalves(w *Workspace) bool {
+	return w.splitsInHalves(d.shape.Cost(), d.in()+d.out())
+}
+
 func (d depthwise) readsAtOnce(int) int { return d.in() }
 
-// backward: dW and db are accumulated sequentially over the pixels of all samples. It is parallelized like [convBack].
-func (d *depthwise) backward(w *Workspace, dy []float32) (dx []float32) {
-	in, out := d.in(), d.out()
+// backward: dW and db are accumulated sequentially over the pixels of all samples: see [gradientSteps].
+func (d *depthwise) backward(w *Workspace, dy []float32) []float32 {
+	in, b := d.in(), depthwiseBack{depthwise: d, dy: dy}
 	if d.inner {
-		dx = w.otherGrad(w.n * in)
+		b.dx = w.otherGrad(w.n * in)
 	}
-	some := w.samplesPerPass(d.shape.Cost(), in+out)
-	for first := 0; first < w.n; first += some {
-		end := min(first+some, w.n)
-		b := depthwiseBack{d, d.recompute(w, rows(d.x, first, end, in), d.frozen), first}
-		divide(w, w.scratch.Dynamic(kernel.Cost(end-first)*d.shape.Cost()), end-first, b, dx, dy, depthwiseBack.samples)
-		for i := first; i < end && !d.frozen; i++ {
-			d.shape.WeightGrad(&w.scratch, row(b.read, i-first, in), row(dy, i, out), d.kernel.of(w.grads), i > 0)
+	if !d.frozen {
+		b.dw = d.kernel.of(w.grads)
+	}
+	some, isHalved := w.samplesPerPass(d.shape.Cost(), in+d.out()), d.inner && !d.frozen && d.splitsInHalves(w)
+	if isHalved {
+		some = w.n
+	}
+	for ; b.first < w.n; b.first += some {
+		end := min(b.first+some, w.n)
+		n := end - b.first
+		b.convInput = d.recompute(w, rows(d.x, b.first, end, in), d.frozen)
+		if isHalved {
+			inHalves(w, 1, b)
+		} else {
+			divide(w, w.scratch.Dynamic(kernel.Cost(n)*d.shape.Cost()), n, b, nil, nil, depthwiseBack.samples)
+			b.learn(&w.scratch, b.first, end)
 		}
 		if d.inner {
-			d.before.addGradients(&w.scratch, dx[:end*in], d.x[:end*in])
+			d.before.addGradients(&w.scratch, b.dx[:end*in], d.x[:end*in])
 		}
 	}
 	if !d.frozen {
@@ -236,29 +253,52 @@ func (d *depthwise) backward(w *Workspace, dy []float32) (dx []float32) {
 		}
 		w.final(d.kernel)
 	}
-	return dx
+	return b.dx
 }
 
-// depthwiseBack is the backward pass of a range of samples.
+// depthwiseBack is the backward pass of a few samples at a time. It implements [gradientSteps].
 type depthwiseBack struct {
 	*depthwise
-	convInput
-	first int
+	dy []float32
+	dx []float32 // nil if no operation before this one needs dx
+	dw []float32 // nil if the weights are frozen
+
+	convInput     // of the current samples
+	first     int // index of the first of them
 }
 
 // samples computes all but the weight gradient.
 func (d depthwiseBack) samples(p part) {
-	in, out := d.in(), d.out()
 	for i := d.first + p.lo; i < d.first+p.hi; i++ {
-		g, x, y := row(p.src, i, out), row(d.x, i, in), row(d.y, i, out)
-		d.after.inputGrad(g, y)
-		if d.relu {
-			kernel.ReLUGrad(g, g, y)
-		}
-		v := d.fill(d.before, (i-d.first)*in, x)
+		d.prepare(p, i, i+1)
 		if d.inner {
-			d.shape.InputGrad(p.s, g, d.kernel.of(p.w.params), row(p.dst, i, in))
-			d.before.back(p, row(p.dst, i, in), v, x)
+			d.propagate(p, i, i+1)
 		}
 	}
 }
+
+func (d depthwiseBack) prepare(_ part, lo, hi int) {
+	g, y := rows(d.dy, lo, hi, d.out()), rows(d.y, lo, hi, d.out())
+	d.after.inputGrad(g, y)
+	if d.relu {
+		kernel.ReLUGrad(g, g, y)
+	}
+	d.fill(d.before, (lo-d.first)*d.in(), rows(d.x, lo, hi, d.in()))
+}
+
+func (d depthwiseBack) propagate(p part, lo, hi int) {
+	in := d.in()
+	for i := lo; i < hi; i++ {
+		dx := row(d.dx, i, in)
+		d.shape.InputGrad(p.s, row(d.dy, i, d.out()), d.kernel.of(p.w.params), dx)
+		d.before.back(p, dx, d.activations((i-d.first)*in, in), row(d.x, i, in))
+	}
+}
+
+func (d depthwiseBack) learn(s *kernel.Scratch, lo, hi int) {
+	if !d.frozen {
+		d.shape.WeightGrad(s, rows(d.read, lo-d.first, hi-d.first, d.in()), rows(d.dy, lo, hi, d.out()), d.dw, lo > 0)
+	}
+}
+
+func (d depthwiseBack) beginHalf(part) gradientSteps { return d }

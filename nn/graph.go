@@ -61,6 +61,11 @@ func (b *builder) takeInputs(l LayerSpec) error {
 		}
 		return nil
 	}
+	if len(names) == 1 && b.isOnlyReader(names[0]) && b.sharesPass(l) {
+		delete(b.stageOf, names[0])
+		b.closed = false
+		return nil
+	}
 	b.seal()
 	for _, name := range names {
 		i, ok := b.stageOf[name]
@@ -77,6 +82,35 @@ func (b *builder) takeInputs(l LayerSpec) error {
 	}
 	b.begin(nil, b.sources[0])
 	return nil
+}
+
+// isOnlyReader reports whether a name stands for the current sample, and no other layer or output takes that.
+func (b *builder) isOnlyReader(name string) bool {
+	last := len(b.m.stages) - 1
+	for other, stage := range b.stageOf {
+		if stage == last && other != name {
+			return false
+		}
+	}
+	return b.closed && b.depth == 1 && b.wanted[name] == 1 && b.stageOf[name] == last
+}
+
+// sharesPass reports whether a layer should extend the stage of its input, although it names that input. Within a
+// stage, a batch normalization is fused with its neighbors, and gradients are not copied. That saves passes over
+// memory, which bound a microbatch on several threads.
+//
+// Other layers begin a stage, since some of their fusions would change the bits of stored runs.
+func (b *builder) sharesPass(l LayerSpec) bool {
+	norm, followsNorm := b.last().(batchNorm)
+	switch l := l.(type) {
+	case *BatchNormalization, *DepthwiseConv2D, *SeparableConv2D:
+		return b.mask < 0
+	case *Conv2D, *ZeroPadding2D:
+		return followsNorm
+	case *Activation:
+		return followsNorm && norm.endWith(l.Function, activations[l.Function])
+	}
+	return false
 }
 
 // known lists the names that inputs may have: those of the data and of the layers so far.

@@ -82,11 +82,17 @@ func (c *concatenation) backward(w *Workspace, dy []float32, sources []*stageOp)
 		if !sources[i].learns() {
 			continue
 		}
-		dx := c.part[:rows*c.widths[i]]
+		source, dx := sources[i], c.part[:rows*c.widths[i]]
+		if !source.given {
+			dx = source.grad[:len(dx)]
+		}
 		pass(w, rows, slot{left, c.total, c.widths[i]}, dx, dy, func(at slot, p part) {
 			pick(p.rows(p.dst, at.width), p.rows(p.src, at.total), at.left, at.total, at.width)
 		})
-		sources[i].receive(w, dx)
+		if source.given {
+			source.receive(w, dx)
+		}
+		source.given = true
 	}
 }
 
