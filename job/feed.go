@@ -35,7 +35,8 @@ func (c *checker) feed(j *Job) {
 	}
 	c.check("feed",
 		field.Check(!f.Training || j.Sync == nil || j.Batch.Pooled > 0, "training", true, "false, since the job has sync"),
-		field.Check(j.Sync == nil || j.Sync.LocalSteps <= 1, "validation", f.Validation, "false with local steps"),
+		field.Check(j.Sync == nil || j.Sync.LocalSteps <= 1 || j.Batch.Pooled > 0, "validation", f.Validation,
+			"false with local steps"),
 		field.Check(!f.Training || j.Validation == nil, "training", true, "false, since the job has validation"))
 	const wantShuffle = "global or none, since the job has a feed"
 	c.check("", field.Check(j.Shuffle != ShuffleShards, "shuffle", j.Shuffle, wantShuffle))

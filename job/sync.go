@@ -64,9 +64,8 @@ func (c *checker) sync(j *Job) {
 	case s.VirtualWorkers < 0:
 		c.check("sync", field.AtLeast("virtual_workers", s.VirtualWorkers, 1))
 	case b.Pooled > 0:
-		c.check("sync",
-			field.Check(s.VirtualWorkers == b.Pooled, "virtual_workers", s.VirtualWorkers, "batch.pooled = %d", b.Pooled),
-			field.Check(s.LocalSteps <= 1, "local_steps", s.LocalSteps, "1, since the job pools its steps"))
+		const want = "batch.pooled = %d"
+		c.check("sync", field.Check(s.VirtualWorkers == b.Pooled, "virtual_workers", s.VirtualWorkers, want, b.Pooled))
 	case b.Microbatch >= 1 && b.Microbatch <= b.Global && !c.skip("batch"):
 		near := s.batchNear(b)
 		c.check("sync", field.Check(b.Microbatches()%s.VirtualWorkers == 0, "virtual_workers", s.VirtualWorkers,

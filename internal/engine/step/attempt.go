@@ -184,6 +184,8 @@ func (a *Attempt) retryLarger(vd *Verdict) *Attempt {
 // of a job with sync.
 func Microbatches(t *Task, a *Attempt) int {
 	switch {
+	case a.Fed != nil && a.Kind == Update && t.hasRounds():
+		return min(t.pooledBatches(), len(FedMicrobatches(t, a)))
 	case a.Fed != nil:
 		return len(FedMicrobatches(t, a))
 	case a.Kind == Update:
@@ -236,6 +238,7 @@ func (a *Attempt) extraSpotChecks(t *Task, r shard.Range) (mbs []int) {
 
 // computes reports whether a share includes the entry mb of SpotChecks.
 func (a *Attempt) computes(t *Task, share shard.Range, mb int) bool {
+	mb = t.unitOf(a, mb)
 	for i := share.Lo; i < share.Hi; i++ {
 		r := shard.Range{Lo: a.Unit(i), Hi: a.Unit(i) + 1}
 		if a.Kind == Update && !a.Dispute.aboutVirtualWorker() {

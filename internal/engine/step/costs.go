@@ -21,7 +21,7 @@ import (
 
 // hasCosts reports whether the headers of a kind of attempt have costs.
 func (t *Task) hasCosts(k Kind) bool {
-	if _, inRounds := t.scheme.(*rounds); inRounds || t.Plan.Shards != nil || t.Feed.Training || t.isPooled() {
+	if t.hasRounds() || t.Plan.Shards != nil || t.Feed.Training || t.isPooled() {
 		return false
 	}
 	return k == Update && t.Trained != nil && t.Backbone == nil && t.Trained.SkipsPadding()

@@ -16,8 +16,7 @@ import (
 
 // dealsShares reports whether the shares of a round are dealt. With shards, that would make every node read all data.
 func (t *Task) dealsShares() bool {
-	_, inRounds := t.scheme.(*rounds)
-	return inRounds && t.Plan.Shards == nil && !numerics.UndealtShards.In(t.Job.Numerics) &&
+	return t.hasRounds() && !t.isPooled() && t.Plan.Shards == nil && !numerics.UndealtShards.In(t.Job.Numerics) &&
 		t.Backbone == nil && t.Trained.SkipsPadding()
 }
 

@@ -42,7 +42,7 @@
 //	masked_mean.go                          the masked losses of Keras
 //	tables.go, table_*.go                   embeddings with sparse: true: their sums, updates and checksums
 //	scheme.go, virtualworker.go             units of work; those of a job with sync
-//	pooled.go                               updates that pool the batches of several steps
+//	pooled.go, pooled_rounds.go             updates that pool the batches of several steps
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round
 //	engine.go, pool.go, parallel.go         the share of a rank, on several threads
 //	exchange.go, exchange_checks.go         sums over all microbatches within a pass; how corrupt ones are found

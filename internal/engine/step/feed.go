@@ -100,13 +100,21 @@ func SetBatch(t *Task, s *State, a *Attempt, b *batches.Batch) error {
 	}
 	a.fed = append(a.fed, next)
 	err := checkKind(a.Kind, &b.Label)
-	if err == nil && (b.Has(batches.IsLast) || len(a.fed) == t.pooledBatches()) {
+	if err == nil && (b.Has(batches.IsLast) || len(a.fed) == t.mostBatches(a)) {
 		err = t.bindBatches(s, a)
 	}
 	if err != nil {
 		return fmt.Errorf("batch %d of the feed: %w", b.Number, err)
 	}
 	return nil
+}
+
+// mostBatches returns the number of batches that an attempt consumes, unless one of them ends an epoch or a validation.
+func (t *Task) mostBatches(a *Attempt) int {
+	if a.Kind == Update {
+		return int(UpdateSteps(t, a.Step))
+	}
+	return t.pooledBatches()
 }
 
 // bindBatches completes an attempt that has all its batches.
@@ -118,6 +126,9 @@ func (t *Task) bindBatches(s *State, a *Attempt) error {
 	a.Fed = batches.Pool(labels)
 	if err := CheckLabel(t, a); err != nil {
 		return err
+	}
+	if a.round != nil {
+		a.round.rates = t.fedRates(s, labels)
 	}
 	return Bind(t, s, a)
 }
@@ -135,7 +146,7 @@ func CheckLabel(t *Task, a *Attempt) error {
 	}
 	each := a.Fed.Each()
 	all := batches.Pool(each)
-	if len(each) > t.pooledBatches() || all.Samples != a.Fed.Samples || all.Flags != a.Fed.Flags {
+	if len(each) > t.mostBatches(a) || all.Samples != a.Fed.Samples || all.Flags != a.Fed.Flags {
 		return fmt.Errorf("it does not match the %d batches that it pools", len(each))
 	}
 	for i := range each {

@@ -40,7 +40,7 @@ func (a *Attempt) setExponents(t *Task, state exponents) {
 			a.GradExps[i] = guessedMoment
 		case e == exact.MinExponent:
 			a.GradExps[i] = guessedExponent
-		case a.round != nil && a.Step < earlySteps:
+		case a.round != nil && a.Step < earlySteps*uint64(t.pooledBatches()):
 			a.GradExps[i] = min(e+earlyHeadroom, exact.NonFinite)
 		}
 	}

@@ -235,10 +235,13 @@ func (j *judge) listMicrobatches(share shard.Range) (all []microbatch) {
 			all = append(all, a.microbatch(a.Unit(place)))
 			continue
 		}
-		for step := a.Step; step < a.Step+t.localSteps(a); step++ {
-			r := t.scheme.share(t, step, a.Unit(place))
-			for mb := r.Lo; mb < r.Hi; mb++ {
-				all = append(all, microbatch{kind: Update, step: step, index: mb})
+		steps := []localStep{{step: a.Step, share: t.scheme.share(t, a.Step, a.Unit(place))}}
+		if a.round != nil {
+			steps = t.localStepsOf(a, deal{}, a.Unit(place))
+		}
+		for _, s := range steps {
+			for mb := s.share.Lo; mb < s.share.Hi; mb++ {
+				all = append(all, microbatch{kind: Update, step: s.step, index: mb})
 			}
 		}
 	}

@@ -27,7 +27,7 @@ type layerTrainer struct {
 type layerScheme interface {
 	scheme
 	// apply updates the parameters and the optimizer state. It overwrites mean.
-	apply(t *Task, s *State, mean []float32, parallel ParallelFor)
+	apply(t *Task, s *State, a *Attempt, mean []float32, parallel ParallelFor)
 	// slots returns the names of the vectors of the optimizer state.
 	slots(t *Task) []string
 }
@@ -70,6 +70,7 @@ func (t *Task) chooseScheme() (layerScheme, error) {
 		return exactSteps{}, nil
 	case t.hasBatchWorkers(), s.LocalSteps <= 1 && s.VirtualWorkers == t.Job.Batch.Microbatches():
 		return quantizedSteps{}, nil // the default, which suits a set smaller than a batch too
+	case t.isPooled(): // its virtual workers take whole batches
 	case s.VirtualWorkers < 1 || s.VirtualWorkers > t.Plan.MaxMicrobatches():
 		const text = "got %d, but with %d training samples a step has only %d microbatches " +
 			"(use 1 to %[3]d, or reduce batch.microbatch)"
@@ -127,7 +128,7 @@ func (*layerTrainer) carriedLen(*Attempt) int { return 0 }
 func (l *layerTrainer) update(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	t.addToEpoch(s, a, vd)
 	t.weighShortUpdate(s, a, mean)
-	l.scheme.apply(t, s, mean.Dense, parallel)
+	l.scheme.apply(t, s, a, mean.Dense, parallel)
 	t.updateTables(s, mean.Tables, parallel)
 	exact.Commit(s.TrainExps, vd.scalar)
 }

@@ -19,7 +19,7 @@ import (
 
 func (t *Task) isPooled() bool { return t.Job.Batch.Pooled > 0 }
 
-// pooledBatches returns the most batches that a state change consumes.
+// pooledBatches returns the most batches that a state change consumes, unless it is a round.
 func (t *Task) pooledBatches() int { return max(1, t.Job.Batch.Pooled) }
 
 // pooledSteps returns the number of steps that the update at step first pools. A feed may end the epoch earlier.
@@ -76,7 +76,7 @@ func (t *Task) rateFactor(s *State) float64 {
 // of an epoch has the same weight, also in the statistics of normalizations.
 func (t *Task) weighShortUpdate(s *State, a *Attempt, mean Gradient) {
 	steps := int(Steps(t, a))
-	if a.round != nil || steps == t.pooledBatches() {
+	if t.hasRounds() || steps == t.pooledBatches() {
 		return
 	}
 	share := float32(steps) / float32(t.pooledBatches())

@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
+	"github.com/dlnode/dlnode/shard"
 )
 
 // rounds is the scheme of jobs with several local steps. In a round, each virtual worker
@@ -18,6 +19,8 @@ import (
 //
 // The outer step applies the mean change with Nesterov momentum, as in DiLoCo (Douillard et al. 2023, arXiv 2311.08105), and rebuilds the
 // second moment. Unlike in DiLoCo, a virtual worker keeps no state between rounds, so any node can compute it.
+//
+// In a pooled job, a local step takes a whole batch instead of a share: see pooled_rounds.go.
 type rounds struct {
 	virtualWorkers
 	inner   optim.Optimizer
@@ -64,21 +67,40 @@ func newRounds(t *Task) (*rounds, error) {
 	return &rounds{inner: inner, moments: momentsOf(t.Trained)}, nil
 }
 
+// hasRounds reports whether the updates of the task are rounds.
+func (t *Task) hasRounds() bool {
+	_, inRounds := t.scheme.(*rounds)
+	return inRounds
+}
+
+// mostLocalSteps returns the most steps of a virtual worker in a round that begins with its local step first.
+func (*rounds) mostLocalSteps(t *Task, first uint64) uint64 {
+	return min(uint64(t.Job.Sync.LocalSteps), max(shortestRound, first/rampSteps))
+}
+
+// evenPart returns the first of the fewest nearly equal parts of n that are no larger than most.
+func evenPart(n, most uint64) uint64 {
+	parts := (n + most - 1) / most
+	return (n + parts - 1) / parts
+}
+
 // uncutSteps returns the length of the round that starts at step first, ignoring the end of the run. A round is either one of several
 // nearly equal parts of an epoch, or one or more whole epochs.
-func (*rounds) uncutSteps(t *Task, first uint64) uint64 {
-	most := min(uint64(t.Job.Sync.LocalSteps), max(shortestRound, first/rampSteps))
+func (r *rounds) uncutSteps(t *Task, first uint64) uint64 {
+	most := r.mostLocalSteps(t, first)
 	begin, end := t.EpochOf(first)
 	left := end - first
 	if first == begin && most >= left {
 		next, _ := t.EpochOf(first + most)
 		return next - first
 	}
-	parts := (left + most - 1) / most
-	return (left + parts - 1) / parts
+	return evenPart(left, most)
 }
 
 func (r *rounds) steps(t *Task, first uint64) int {
+	if t.isPooled() {
+		return int(r.pooledSteps(t, first))
+	}
 	return int(min(r.uncutSteps(t, first), t.TotalSteps()-min(first, t.TotalSteps())))
 }
 
@@ -88,7 +110,7 @@ var ErrWithinRound = errors.New("with this number of epochs, that step lies with
 
 // checkBetweenUpdates returns an error if the given step count lies within a round.
 func (t *Task) checkBetweenUpdates(steps uint64) error {
-	if _, inRounds := t.scheme.(*rounds); !inRounds {
+	if !t.hasRounds() || t.isPooled() { // a pooled round ends with its epoch
 		return nil
 	}
 	at := uint64(0)
@@ -104,42 +126,65 @@ func (t *Task) checkBetweenUpdates(steps uint64) error {
 // roundStart is what virtual workers need from the state besides its parameters.
 type roundStart struct {
 	second []float32 // the state's second moment, not a copy
-	rates  []float64 // learning rate of each step
+	rates  []float64 // learning rate of each step; with a feed, of each microbatch
 	age    uint64    // steps accumulated in the second moment, for bias correction
 }
 
 func (r *rounds) start(t *Task, s *State) *roundStart {
-	start := &roundStart{second: s.slots[secondMoment], age: s.Inherited + s.Step}
+	start := &roundStart{second: s.slots[secondMoment], age: t.updatesBefore(s)}
+	if t.Feed.Training { // its batches bring the rates
+		return start
+	}
 	for i := range UpdateSteps(t, s.Step) {
 		start.rates = append(start.rates, t.rate(s, s.Step+i))
 	}
 	return start
 }
 
+// A localStep is a step of a virtual worker within a round.
+type localStep struct {
+	step  uint64
+	share shard.Range // of the microbatches that are named after that step
+	rate  float64
+}
+
+// localStepsOf returns what a virtual worker computes in a round.
+func (t *Task) localStepsOf(a *Attempt, d deal, unit int) (steps []localStep) {
+	if t.isPooled() {
+		return t.pooledLocalSteps(a, unit)
+	}
+	for i, rate := range a.round.rates {
+		step := a.Step + uint64(i)
+		steps = append(steps, localStep{step, d.share(t, step, unit), rate})
+	}
+	return steps
+}
+
 func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch) error {
-	t, v, start := w.task, w.virtual, w.attempt.round
+	a, v := w.attempt, w.virtual
 	var err error
 	w.timed(&w.loadTime, func() { err = w.dealRound() })
 	if err != nil {
 		return err
 	}
 	local := v.result[:len(params)]
-	copyVectors(w.parallel, [][]float32{local, v.second}, [][]float32{params, start.second})
-	for i, rate := range start.rates {
-		step, next := w.attempt.Step+uint64(i), then
-		if i+1 < len(start.rates) {
-			next = firstOf(step+1, w.deal.share(t, step+1, unit))
+	copyVectors(w.parallel, [][]float32{local, v.second}, [][]float32{params, a.round.second})
+	steps := w.task.localStepsOf(a, w.deal, unit)
+	for i, s := range steps {
+		next, gradient := then, v.gradient
+		if i+1 < len(steps) {
+			next = firstOf(steps[i+1].step, steps[i+1].share)
+			next.fed = a.fedBatchOf(next.index)
 		}
-		share, gradient := w.deal.share(t, step, unit), v.gradient
-		if share.Len() <= 1 {
+		if s.share.Len() <= 1 {
 			gradient = w.grads
 		}
-		samples, err := w.shareGradient(step, share, next, local, gradient, nil)
+		samples, err := w.shareGradient(s.step, s.share, next, local, gradient, nil)
 		if err != nil {
 			return err
 		}
 		if samples > 0 {
-			r.localStep(w.parallel, rate, local, gradient, v.second, samples, start.age+uint64(i))
+			r.update(w.parallel, s.rate, local, gradient, v.second, samples, a.round.age+uint64(i))
 		}
 	}
 	inPieces(w.parallel, 0, len(local), func(lo, hi int) { kernel.Blend(local[lo:hi], local[lo:hi], params[lo:hi], 1, -1) })
@@ -148,8 +193,8 @@ func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch)
 	return nil
 }
 
-// localStep updates a virtual worker's parameters. gradient is a sum over the given number of samples, and is overwritten.
-func (r *rounds) localStep(parallel ParallelFor, rate float64, params, gradient, second []float32, samples int, age uint64) {
+// update updates a virtual worker's parameters. gradient is a sum over the given number of samples, and is overwritten.
+func (r *rounds) update(parallel ParallelFor, rate float64, params, gradient, second []float32, samples int, age uint64) {
 	mean := func(lo, hi int) { kernel.Scale(gradient[lo:hi], gradient[lo:hi], 1/float32(samples)) }
 	byPieces := r.inner.ByPieces()
 	if !byPieces {
@@ -164,13 +209,13 @@ func (r *rounds) localStep(parallel ParallelFor, rate float64, params, gradient,
 	})
 }
 
-func (*rounds) divisor(t *Task, _ *Attempt) float64 { return float64(t.Job.Sync.VirtualWorkers) }
+func (*rounds) divisor(t *Task, a *Attempt) float64 { return float64(Microbatches(t, a)) }
 
 func (*rounds) gradient([]float32) []float32 { return nil }
 
 // apply is the outer step. Batch statistics are averaged without momentum.
-func (r *rounds) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
-	first, steps := s.Inherited+s.Step, UpdateSteps(t, s.Step)
+func (r *rounds) apply(t *Task, s *State, a *Attempt, mean []float32, parallel ParallelFor) {
+	first, steps := s.Inherited+s.Step, Steps(t, a)
 	for _, w := range t.Trained.Tensors() {
 		inPieces(parallel, w.Off, w.Off+w.Len, func(lo, hi int) {
 			params := s.params[lo:hi]

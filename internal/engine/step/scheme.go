@@ -49,12 +49,10 @@ func Steps(t *Task, a *Attempt) uint64 {
 	return UpdateSteps(t, a.Step)
 }
 
-// localSteps returns the number of steps that each unit of an update takes, one after the other.
+// localSteps returns the most steps that a unit of an update takes, one after the other.
 func (t *Task) localSteps(a *Attempt) uint64 {
-	if a.round == nil {
-		return 1
-	}
-	return UpdateSteps(t, a.Step)
+	workers := uint64(t.pooledBatches())
+	return (Steps(t, a) + workers - 1) / workers
 }
 
 // UpdateUnits returns the number of units of work of the update that starts at step first.
@@ -214,7 +212,7 @@ func (everyStep) divisor(t *Task, a *Attempt) float64 {
 
 func (everyStep) gradient(mean []float32) []float32 { return mean }
 
-func (everyStep) apply(t *Task, s *State, mean []float32, parallel ParallelFor) {
+func (everyStep) apply(t *Task, s *State, _ *Attempt, mean []float32, parallel ParallelFor) {
 	rate := t.rate(s, s.Step) * t.rateFactor(s)
 	u := t.Optimizer.Begin(rate, s.params[:s.dense], mean, s.slots[:s.denseSlots], t.updatesBefore(s))
 	parallel(u.Len(), u.Do)

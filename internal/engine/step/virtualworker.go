@@ -24,7 +24,7 @@ import (
 type virtualWorkers struct{}
 
 func (virtualWorkers) units(t *Task, step uint64) int {
-	if t.hasBatchWorkers() {
+	if t.isPooled() {
 		return microbatchUnits{}.units(t, step)
 	}
 	return t.Job.Sync.VirtualWorkers
@@ -32,7 +32,7 @@ func (virtualWorkers) units(t *Task, step uint64) int {
 
 // share divides the microbatches evenly. In the last step of an epoch, some virtual workers may get none.
 func (virtualWorkers) share(t *Task, step uint64, unit int) shard.Range {
-	if t.hasBatchWorkers() {
+	if t.isPooled() {
 		return microbatchUnits{}.share(t, step, unit)
 	}
 	microbatches := t.Plan.Microbatches(step)
@@ -73,7 +73,7 @@ func (t *Task) virtualLengths() (result, gradient, second int) {
 		return 0, 0, 0
 	case s.LocalSteps <= 1:
 		return params, 0, 0
-	case t.Plan.MaxMicrobatches() == s.VirtualWorkers:
+	case t.isPooled(), t.Plan.MaxMicrobatches() == s.VirtualWorkers:
 		return SumLen(t), 0, params
 	default:
 		return SumLen(t), params, params

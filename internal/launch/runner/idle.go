@@ -29,6 +29,9 @@ func (r Request) ReportIdleMachines(log *slog.Logger) {
 	if inRounds := r.Job.Sync != nil && r.Job.Sync.LocalSteps > 1; inRounds || units < r.Job.Batch.Microbatches() {
 		reason = "it has " + ui.Plural(units, "virtual worker") + " (sync.virtual_workers)"
 	}
+	if r.Job.Batch.Pooled > 0 {
+		reason = "an update pools " + ui.Plural(units, "batch") + " (batch.pooled)"
+	}
 	machines := max(2, r.Expect)
 	if machines <= units {
 		log.Info(fmt.Sprintf("the job has work for up to %d machines, because %s; --machines writes one for more", units, reason))

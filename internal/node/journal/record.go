@@ -171,7 +171,7 @@ func UnitsOf(r *Record, n int) (units []int, ok bool) {
 func (r *Record) Took() time.Duration { return time.Duration(r.Millis * float64(time.Millisecond)) }
 
 // maxRound limits the time and memory that a corrupt line can cost. No job has such long rounds.
-const maxRound = 1 << 16
+const maxRound = 1 << 20
 
 // UpdateSteps returns the number of steps, up to Step, that the record of an update stands for.
 func (r *Record) UpdateSteps() uint64 { return min(max(r.Round, 1), r.Step, maxRound) }

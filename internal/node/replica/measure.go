@@ -270,7 +270,7 @@ func (n *Node) model(g *generation, t *timing) (*speedup.Model, map[string]view.
 
 func jobCosts(t *step.Task) speedup.Job {
 	j := speedup.Job{Params: step.ExchangedLen(t), Rounds: t.Job.Optimizer != nil && slices.Contains([]string{"adam", "adamw"}, t.Job.Optimizer.Kind())}
-	j.Exchanges = t.Exchanges()
+	j.Exchanges, j.IsPooled = t.Exchanges(), t.Job.Batch.Pooled > 0
 	if s := t.Job.Sync; s != nil {
 		j.LocalSteps = max(1, s.LocalSteps)
 	}

@@ -161,8 +161,11 @@ func namesWithout(nodes, others []Node) (names []string) {
 // --- formatting ---
 
 func (m *Model) update() string {
-	if m.Job.LocalSteps > 1 {
+	switch {
+	case m.Job.LocalSteps > 1:
 		return "a round"
+	case m.Job.IsPooled:
+		return "an update"
 	}
 	return "a step"
 }
@@ -184,10 +187,10 @@ func (m *Model) exchanges() string {
 }
 
 func (m *Model) units() string {
-	switch {
-	case m.Job.LocalSteps > 0 && m.Units == 1:
+	switch hasWorkers := m.Job.LocalSteps > 0 || m.Job.IsPooled; {
+	case hasWorkers && m.Units == 1:
 		return "1 virtual worker"
-	case m.Job.LocalSteps > 0:
+	case hasWorkers:
 		return fmt.Sprintf("%d virtual workers", m.Units)
 	case m.Units == 1:
 		return "1 microbatch"

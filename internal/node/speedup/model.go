@@ -2,7 +2,7 @@
 // nodes. [Model.Choose] says which nodes should train, and [Model.Report] how much faster they are than the fastest one alone. A
 // [Forecast] estimates the remaining time of the run.
 //
-// An update is a step, or a round of local steps. On n nodes it takes
+// An update is a step, several pooled steps, or a round of local steps. On n nodes it takes
 //
 //	compute   the slowest node's time for its units of work, as package shard deals them; and Jitter, if n > 1
 //	exchange  (n-1)/n of the slowest Link: each node of an all-reduce sends and receives that share of the vector
@@ -58,6 +58,7 @@ type Job struct {
 	Params     int  // elements of the vector that an update sums
 	LocalSteps int  // of its sync section; 0 without one
 	Rounds     bool // the job can have more than one local step without any other change
+	IsPooled   bool // the units of an update are the batches of several steps
 	Exchanges  int  // within the passes of a step: see step.Task.Exchanges
 }
 

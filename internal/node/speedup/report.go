@@ -106,6 +106,7 @@ func (m *Model) adviseSync(nodes []Node, took float64) (line string, gain float6
 func (j Job) nextLocalSteps() int {
 	switch {
 	case j.Exchanges > 0: // they rule out sync
+	case j.IsPooled: // its sync is planned together with its learning rate
 	case j.Rounds && j.LocalSteps < 25:
 		return 25
 	case j.Rounds && j.LocalSteps < 100:

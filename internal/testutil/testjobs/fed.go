@@ -25,6 +25,7 @@ type Fed struct {
 	Training, Validation bool   // as in job.Feed
 	Synchronized         bool   // the model has exchanges
 	Pooled               int    // as in job.Batch
+	LocalSteps           int    // as in job.Sync; it needs Pooled
 	More                 string // further lines of the job file
 	Epochs               int
 	Seed                 uint64 // of the batches
@@ -33,7 +34,11 @@ type Fed struct {
 // Text returns the job file. Its data is in the directory "example" beside it.
 func (f Fed) Text() string {
 	batch := "{global: 8, microbatch: 2}"
-	if f.Pooled > 0 {
+	switch {
+	case f.LocalSteps > 0:
+		const text = "{global: 12, pooled: %d}\nsync: {virtual_workers: %[1]d, local_steps: %d}"
+		batch = fmt.Sprintf(text, f.Pooled, f.LocalSteps)
+	case f.Pooled > 0:
 		batch = fmt.Sprintf("{global: 12, pooled: %d, rate_factor: 2, rate_warmup: 3}", f.Pooled)
 	}
 	return fmt.Sprintf(`
