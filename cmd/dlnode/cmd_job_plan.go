@@ -123,11 +123,11 @@ func (cmd *jobPlanCommand) run(ctx context.Context, path string) (err error) {
 	if err != nil {
 		return exit(codeUsage, err)
 	}
-	if t.CheckIsModel() != nil {
+	if t.CheckIsModel() != nil && cmd.cluster.Nodes == 1 {
 		return usage("the batch of a traced step is planned when it is traced (use machines= of fit)")
 	}
-	if j.Sync != nil && cmd.cluster.Nodes > 1 {
-		return usage("--nodes forecasts exact steps, but the job has sync")
+	if j.HasVirtualWorkers() && cmd.cluster.Nodes > 1 {
+		return usage("--nodes forecasts exact steps on one batch, but the job has sync or batch.pooled")
 	}
 	plan, err := draft.PlanBatch(ctx, t, cmd.cluster)
 	if err != nil {
@@ -144,7 +144,7 @@ func (m *Main) planAsJSON(p draft.BatchPlan) jobPlan {
 	}
 	rounded := func(gain float64) float64 { return math.Round(100*gain) / 100 }
 	return jobPlan{
-		Batch: plannedBatch{p.Batch.Global, p.Batch.Microbatch, p.Pooled}, Sync: (*plannedSync)(p.Sync),
+		Batch: plannedBatch{p.Batch.Global, p.Batch.Microbatch, p.Batch.Pooled}, Sync: (*plannedSync)(p.Sync),
 		Nodes: p.Nodes, Limit: m.client.reword(p.Limit), Notes: notes,
 		Gain: rounded(p.Gain.Factor), Bound: p.Gain.Bound, PooledGain: rounded(p.PooledGain),
 	}
@@ -168,8 +168,8 @@ func (cmd *jobPlanCommand) print(p draft.BatchPlan) {
 		cmd.stdout.printf("# With --machines %d --pooled, expect about %.1f.\n", cmd.cluster.Nodes, p.PooledGain)
 	}
 	pooled := ""
-	if p.Pooled > 0 {
-		pooled = fmt.Sprint(", pooled: ", p.Pooled)
+	if p.Batch.Pooled > 0 {
+		pooled = fmt.Sprint(", pooled: ", p.Batch.Pooled)
 	}
 	cmd.stdout.printf("batch: {global: %d, microbatch: %d%s}\n", p.Batch.Global, p.Batch.Microbatch, pooled)
 	if s := p.Sync; s != nil && s.VirtualWorkers > 0 {

@@ -24,8 +24,7 @@ import (
 // jobProbeCommand is a part of the Python client's protocol: see docs/design/programs.md.
 type jobProbeCommand struct {
 	*Main
-	cluster    draft.Cluster
-	microbatch int
+	cluster draft.Cluster
 }
 
 func newJobProbeCommand(m *Main) *cobra.Command {
@@ -46,7 +45,6 @@ func newJobProbeCommand(m *Main) *cobra.Command {
 		}),
 	}
 	addClusterFlags(c, &cmd.cluster)
-	c.Flags().IntVar(&cmd.microbatch, "microbatch", 0, "`number` of samples in a microbatch, instead of the default")
 	c.Flags().Bool("json", true, "print JSON, as is the default")
 	return c
 }
@@ -54,9 +52,6 @@ func newJobProbeCommand(m *Main) *cobra.Command {
 func (cmd *jobProbeCommand) read(path string) (*program.File, error) {
 	if err := checkCluster(cmd.cluster); err != nil {
 		return nil, err
-	}
-	if cmd.microbatch < 0 {
-		return nil, usage("--microbatch: %d is not allowed (want at least 1)", cmd.microbatch)
 	}
 	text, err := files.ReadFile(path, program.MaxFileBytes)
 	if err != nil {
@@ -89,7 +84,7 @@ func (cmd *jobProbeCommand) plan(programPath string) error {
 }
 
 func (cmd *jobProbeCommand) printPlan(file *program.File, step *traced.Step) {
-	cmd.stdout.json(cmd.planAsJSON(draft.PlanProgram(file, step, cmd.microbatch, cmd.cluster)))
+	cmd.stdout.json(cmd.planAsJSON(draft.PlanProgram(file, step, cmd.cluster)))
 }
 
 func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, results string) error {

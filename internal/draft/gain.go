@@ -30,9 +30,9 @@ const (
 
 	// For the same score, pooled batches need more samples than one machine: this share, times the logarithm of their
 	// number. Quantization and rounds multiply the samples again (docs/guides/sync.md).
-	pooledSamples    = 0.08
+	pooledSamples    = 0.12
 	quantizedSamples = 1.1
-	samplesInRounds  = 2
+	samplesInRounds  = 1.6
 )
 
 // A Gain is the speedup that some machines are expected to have over one of them, in the time to a score.
@@ -91,17 +91,24 @@ func (s userStep) update() float64 { return float64(s.gradient * updateSeconds) 
 // alone returns the time of the step on one machine.
 func (s userStep) alone() float64 { return s.passes + s.update() }
 
-// allReduce returns the time that the all-reduce of the gradient adds to a step, if it overlaps for some time.
-func (s userStep) allReduce(l layout, overlap float64) float64 {
+// transfer returns the time for which the all-reduce of the gradient occupies a link.
+func (s userStep) transfer(l layout) float64 {
 	n, bits := float64(l.workers()), float64(quantizedWireBits)
-	if n == 1 {
-		return 0
-	}
 	if l.localSteps == 0 {
 		bits = exactWireBits
 	}
-	transfer := l.link.seconds(bits * s.gradient * (n - 1) / n)
-	return latencySeconds + float64(s.gradient*codingSeconds) + max(0, transfer-overlap)
+	return l.link.seconds(bits * s.gradient * (n - 1) / n)
+}
+
+// fillsLink reports whether the transfer takes much longer than all else in a step.
+func (s userStep) fillsLink(l layout) bool { return s.transfer(l) > 2*(s.alone()+latencySeconds) }
+
+// allReduce returns the time that the all-reduce of the gradient adds to a step, if it overlaps for some time.
+func (s userStep) allReduce(l layout, overlap float64) float64 {
+	if l.workers() == 1 {
+		return 0
+	}
+	return latencySeconds + float64(s.gradient*codingSeconds) + max(0, s.transfer(l)-overlap)
 }
 
 // gainOf returns the gain of a step that replaces some time of one machine. It takes the useful time, which is an even

@@ -29,12 +29,11 @@ const (
 
 // A BatchPlan has the batch and sync sections for a job that someone else has written.
 type BatchPlan struct {
-	Batch  job.Batch
-	Pooled int       // the number of batches that an update pools; 0 for none
-	Sync   *job.Sync // nil for exact steps
-	Nodes  int       // the number of nodes for which a step has work
-	Limit  string    // why it has work for no more; only in a plan for one machine
-	Notes  []string  // what the plan changes, and its forecast
+	Batch job.Batch
+	Sync  *job.Sync // nil for exact steps
+	Nodes int       // the number of nodes for which a step has work
+	Limit string    // why it has work for no more; only in a plan for one machine
+	Notes []string  // what the plan changes, and its forecast
 
 	Gain       Gain    // of a pooled plan, or of Cluster.Nodes; otherwise zero
 	PooledGain float64 // what a pooled plan for Cluster.Nodes would gain instead
@@ -42,8 +41,11 @@ type BatchPlan struct {
 
 // PlanBatch plans the job of a task. For one machine, it only chooses the microbatch, unless the job file has one, so
 // that the result changes by no more than rounding. For several, it pools the job's batches, or plans as for a first
-// job.
+// job. A job with a program keeps its batch, and gets only the forecast for Cluster.Nodes.
 func PlanBatch(ctx context.Context, t *task.Task, c Cluster) (BatchPlan, error) {
+	if t.Job.Program != nil {
+		return forecastProgram(t, c)
+	}
 	j := withoutValidation(t)
 	normalizes := slices.ContainsFunc(t.BatchNorms(), func(l task.BatchNorm) bool { return !l.Synchronized })
 	if c.Machines == 1 && c.Nodes <= 1 {

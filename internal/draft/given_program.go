@@ -4,22 +4,20 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/job"
 )
 
 // PlanProgram is PlanBatch for the train step of a file, given as traced.Divided returns it. Several machines always
-// pool its batches. For one machine, it chooses the microbatch if that is 0.
-func PlanProgram(file *program.File, step *traced.Step, microbatch int, c Cluster) BatchPlan {
+// pool its batches.
+func PlanProgram(file *program.File, step *traced.Step, c Cluster) BatchPlan {
 	s, may := stepOfProgram(file, step), scope{mayQuantize: true}
 	if c.Machines > 1 {
 		return planPooled(s, may, c.Machines, c.link())
 	}
-	limit := fmt.Sprintf("the job has microbatches of %d", microbatch)
-	if microbatch == 0 {
-		microbatch, limit = step.DefaultMicrobatch()
-	}
-	batch := job.Batch{Global: step.BatchSize, Microbatch: min(microbatch, step.BatchSize)}
+	microbatch, limit := step.DefaultMicrobatch()
+	batch := job.Batch{Global: step.BatchSize, Microbatch: microbatch}
 	p := BatchPlan{Batch: batch, Nodes: batch.Microbatches(), Limit: limit}
 
 	const noticeable = 0.1 // of the work
@@ -34,4 +32,15 @@ func PlanProgram(file *program.File, step *traced.Step, microbatch int, c Cluste
 		p.forecastNodes(s, may, c)
 	}
 	return p
+}
+
+// forecastProgram returns the batch of a job with a program, and the gains of the cluster's nodes.
+func forecastProgram(t *task.Task, c Cluster) (BatchPlan, error) {
+	file, err := traced.Decode(t.Job.Program.Steps)
+	if err != nil {
+		return BatchPlan{}, err
+	}
+	p := BatchPlan{Batch: t.Job.Batch, Nodes: t.Job.Units()}
+	p.forecastNodes(stepOfProgram(file, t.Program.Main), scope{mayQuantize: true}, c)
+	return p, nil
 }

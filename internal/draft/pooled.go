@@ -47,12 +47,12 @@ func planPooled(s userStep, may scope, machines int, link Link) BatchPlan {
 	if may.mayQuantize {
 		consider(exact.synced(1, 0))
 	}
-	// A round stays within an epoch, so that callbacks see the weights of each.
-	if length := min(epochSteps, longestRoundOn(link)); may.mayQuantize && may.mayRound && length >= fewestLocalSteps {
+	length := min(epochSteps, longestRoundOn(link)) // a pooled round ends with its epoch
+	if may.mayQuantize && may.mayRound && length >= fewestLocalSteps && s.fillsLink(exact.synced(1, 0)) {
 		consider(exact.synced(length, machines))
 	}
-	batch := job.Batch{Global: s.batch, Microbatch: s.batch}
-	return BatchPlan{Batch: batch, Pooled: machines, Sync: chosen.sync(), Nodes: machines, Gain: gain}
+	batch := job.Batch{Global: s.batch, Microbatch: s.batch, Pooled: machines}
+	return BatchPlan{Batch: batch, Sync: chosen.sync(), Nodes: machines, Gain: gain}
 }
 
 // forecastNodes adds the gains of the cluster's nodes to a plan that keeps the user's batch.

@@ -29,6 +29,7 @@ func TestPooledBatchesSendNoLessThanTheLinkAllows(t *testing.T) {
 	}{
 		"a small gradient":           {uNetStep, layers, Gigabit, exact},
 		"the same on a slow link":    {uNetStep, layers, 100 * megabit, quantized},
+		"only latency":               {userStep{batch: 32, gradient: 100, passes: 1e-6}, layers, Gigabit, exact},
 		"a light network":            {mobileNetStep, layers, Gigabit, quantized},
 		"a large gradient":           {resNetStep, layers, Gigabit, quantized},
 		"the same on a fast link":    {resNetStep, layers, 25 * Gigabit, exact},
@@ -44,7 +45,7 @@ func TestPooledBatchesSendNoLessThanTheLinkAllows(t *testing.T) {
 		if p.Sync != nil {
 			got = *p.Sync
 		}
-		if got != c.want || p.Pooled != 8 || p.Batch.Global != 32 || p.Batch.Microbatch != 32 || p.Nodes != 8 {
+		if got != c.want || p.Batch.Pooled != 8 || p.Batch.Global != 32 || p.Batch.Microbatch != 32 || p.Nodes != 8 {
 			t.Errorf("%s: got %+v with the sync %+v, want %+v", name, p, got, c.want)
 		}
 	}

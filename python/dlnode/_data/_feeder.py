@@ -25,6 +25,7 @@ from dlnode._refusals import TranslationError, require
 from dlnode._run._workspace import Run, replace_file
 
 _LEAD_STEPS = 100  # by which the feed may be ahead of the callbacks for batches
+_SHORTEST_ROUND, _RAMP_STEPS = 4, 16  # as in docs/reference/feed.md
 
 
 class Batch(NamedTuple):
@@ -61,6 +62,11 @@ class Feed:
     allows_nonfinite: bool
     state_bytes: int  # that a checkpoint writes
     pooled: int = 1  # the most batches of an update, which cannot begin before it has all of them
+    local_steps: int = 1  # if there are several, an update is a round, and has up to so many times as many
+
+    def update_batches(self, step: int) -> int:
+        """Return the batches of the update that begins with a step, unless its epoch ends first."""
+        return self.pooled * min(self.local_steps, max(_SHORTEST_ROUND, step // self.pooled // _RAMP_STEPS))
 
 
 class Feeder:
@@ -114,7 +120,13 @@ class Feeder:
     @property
     def _unpooled(self) -> int:
         """The number of written batches whose update or evaluation still lacks others."""
-        return self.written.in_epoch % self.feed.pooled
+        at = self.written
+        if at.is_validating or self.feed.local_steps == 1:
+            return at.in_epoch % self.feed.pooled
+        first = at.steps - at.in_epoch
+        while (end := first + self.feed.update_batches(first)) <= at.steps:
+            first = end
+        return at.steps - first
 
     def advance(self) -> bool:
         """Read the next batch, if that is allowed now. Report whether it was."""
@@ -133,13 +145,15 @@ class Feeder:
 
     def allow_steps_after(self, shown: int) -> None:
         """Keep the feed close to the batches that callbacks have seen, so that little is read after their stop."""
-        self.last_step = max(self.last_step or 0, shown + max(_LEAD_STEPS, 2 * self.feed.pooled))
+        lead = max(_LEAD_STEPS, 2 * self.feed.pooled * self.feed.local_steps)
+        self.last_step = max(self.last_step or 0, shown + lead)
 
     def has_run_dry(self, steps: int, epochs: int) -> bool:
         """Report whether the data has ended or failed, and so many steps and whole epochs are all that it had."""
-        has_ended = bool(self.error or self.is_exhausted)
+        if not (self.error or self.is_exhausted):
+            return False
         trainable = self.written.steps - (0 if self.written.is_validating else self._unpooled)
-        return has_ended and steps >= trainable and epochs >= self.written.epoch - 1
+        return steps >= trainable and epochs >= self.written.epoch - 1
 
     def skip(self, epochs: int) -> None:
         """Bring the sources past the epochs of a run that an earlier process has finished."""

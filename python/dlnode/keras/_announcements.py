@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import shlex
+from pathlib import Path
 
 from dlnode._json import Json
 from dlnode._messages import say
-from dlnode._run._process import Placement
+from dlnode._run._process import Placement, query
 from dlnode._run._workspace import Run
 from dlnode.keras._arguments import Epochs, Sizing
 from dlnode.keras._choice import Choice
+
+_WORTH_A_MACHINE = 0.4  # the least that each further one should add to the speedup
+_WORTH_A_CHANGE = 1.2  # the least factor for which machines= is advised
+_EFFECT = "which gives each whole batches and changes the model"
 
 
 def say_short_epochs(epochs: Epochs) -> None:
@@ -29,10 +34,8 @@ def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing:
     if run.result:
         return
     fed = [(data.name, data.source.fed.reason) for data in request.data if data.source and data.source.fed]
-    if placement.size > plan["nodes"]:
-        idle = f"a step has work for only {plan['nodes']} of the {placement.size} nodes"
-        remedy = _remedy_for_idle_nodes(choice, placement.size, is_fed=bool(fed))
-        say(idle if sizing.machines > 1 else f"{idle}, because {plan['limit']}. {remedy}")
+    if text := little_gain(plan, run.path, placement, sizing) or _idle_nodes(plan, placement.size, sizing):
+        say(text)
     for name, reason in fed if verbose else ():
         say(f"Python reads {name} while the nodes train, because {reason}")
     if placement.is_remote:
@@ -42,9 +45,29 @@ def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing:
         say(f"if Python is killed, the machines {fate}. To stop them: {stop}")
 
 
-def _remedy_for_idle_nodes(choice: Choice, size: int, is_fed: bool) -> str:
-    if choice.is_traced:
-        return f"machines={size} divides the batch among them"
-    if is_fed:
-        return "Larger batches would give them work"
-    return f"machines={size} plans the batch for them, which changes the model, and forecasts the gain"
+def little_gain(plan: Json, run: Path, placement: Placement, sizing: Sizing) -> str:
+    """Return what bounds the speedup of several hosts, if that is expected to be small."""
+    if not placement.is_remote or placement.size == 1:
+        return ""
+    if sizing.machines > 1:  # the plan of an earlier release has its forecast in a note
+        return _describe_gain(plan, plan["nodes"]) if "gain" in plan else ""
+    return _describe_gain(query(run, "job", "plan", "job.yaml", f"--nodes={placement.size}"), placement.size)
+
+
+def _describe_gain(forecast: Json, machines: int) -> str:
+    gain, pooled = forecast["gain"], forecast.get("pooled_gain")
+    if gain >= 1 + _WORTH_A_MACHINE * (machines - 1):
+        return ""
+    text = f"expect a speedup of only about {gain:.1f} from {machines} machines, because of {forecast['bound']}"
+    if pooled is None:
+        return text
+    if pooled < _WORTH_A_CHANGE * gain:
+        return f"{text}. machines={machines} would not help either"
+    return f"{text}. With machines={machines}, {_EFFECT}, expect about {pooled:.1f}"
+
+
+def _idle_nodes(plan: Json, size: int, sizing: Sizing) -> str:
+    if size <= plan["nodes"]:
+        return ""
+    idle = f"a step has work for only {plan['nodes']} of the {size} nodes"
+    return idle if sizing.machines > 1 else f"{idle}, because {plan['limit']}. Use machines={size}, {_EFFECT}"

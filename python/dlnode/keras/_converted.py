@@ -52,7 +52,7 @@ class Converted(abc.ABC):
         self.origins: dict[str, str] = {}  # for each layer of the job, the part of the Keras model that it translates
         self.has_short_batch = False  # known once the data is stored
         self.pooling: Pooling | None = None  # likewise
-        self.has_rounds = False  # whether the plan has local steps
+        self.local_steps = 1  # the most of a round, as the plan says
         self._epoch_rates: dict[int, list[float]] = {}  # by the optimizer's first step
 
     def add_callback_fields(self, refusals: Refusals) -> None:
@@ -158,6 +158,10 @@ class Converted(abc.ABC):
         epochs = self.epochs
         batches = min(machines, epochs.steps or machines, machines if epochs.is_fed else epochs.batches)
         self.pooling = Pooling(batches) if batches > 1 else None
+
+    @property
+    def has_rounds(self) -> bool:
+        return self.local_steps > 1
 
     @property
     def pooled_batches(self) -> int:

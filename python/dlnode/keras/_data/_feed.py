@@ -43,6 +43,7 @@ def feed_of(t: Converted, run: Run) -> Feed:
         allows_nonfinite=t.ALLOWS_NONFINITE,
         state_bytes=sum(4 * math.prod(variable.shape) for variable in variables),
         pooled=t.pooled_batches,
+        local_steps=t.local_steps,
     )
 
 

@@ -69,7 +69,7 @@ class Jobs:
             job["batch"]["microbatch"] = min(sizing.microbatch, epochs.batch_size)
         plan = t.plan(job, sizing, self.workspace.scratch)
         job |= {name: plan[name] for name in ("batch", "sync") if name in plan}
-        t.has_rounds = plan.get("sync", {}).get("local_steps", 1) > 1
+        t.local_steps = plan.get("sync", {}).get("local_steps", 1)
         t.epochs = replace(epochs, batch_size=plan["batch"]["global"])
         if epochs.steps:
             job["steps_per_epoch"] = t.epochs.steps = math.ceil(epochs.steps / t.epochs.growth)

@@ -31,8 +31,8 @@ def plan(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
 def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directory: Path) -> Json:
     """Return the plan for whole batches, and adapt the job to it. A local step is the program's own, and needs none."""
     question = job | t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
-    if not t.epochs.is_fed:
-        question["steps_per_epoch"] = t.epochs.ends()[0]
+    fed = t.training.fed  # if its epochs have an unknown length, the plan has no rounds
+    question["steps_per_epoch"] = (t.epochs.steps or fed.reader.steps or 0) if fed else t.epochs.ends()[0]
     answer = ask(t, directory, question, "plan", "--pooled", f"--machines={pooling.batches}", sizing.link_flag)
     answer["notes"].insert(0, pooling.describe(answer, [t.optimizer]))
     if answer.get("sync", {}).get("local_steps", 1) > 1:
