@@ -1,6 +1,7 @@
 """Compares the times to a validation score of Keras programs with `machines=8` and on one machine.
 
     KERAS_BACKEND=tensorflow time_to_score.py train DIRECTORY DATA TASK SEED [--epochs N] [--steps N]
+    KERAS_BACKEND=tensorflow time_to_score.py program DIRECTORY DATA TASK SEED
     KERAS_BACKEND=tensorflow time_to_score.py report DIRECTORY
 
 `train` fits a task of score_tasks.py with and without `machines=8`, and stores the validation loss of each epoch in
@@ -10,8 +11,8 @@ DATA has mnist/, banking77/train.csv, tinyshakespeare.txt and dogs-vs-cats-2000.
 The target is the best loss of the cluster. One machine stops as soon as it has that, and its schedule is shortened as
 far as it still gets there. If it never does, the target is its own best loss.
 
-`report` prints the batches to the target. It converts them to times if DIRECTORY/TASK has one.json and cluster.json,
-which `go run . cluster -json` writes for the jobs of the two sides (see ../README.md).
+`program` is the plain fit of a task, for `go run . cluster-keras -json DIRECTORY/TASK/times.json`. `report` prints the
+batches to the target, and converts them to times if that file exists.
 """
 
 from __future__ import annotations
@@ -25,8 +26,7 @@ from pathlib import Path
 
 import dlnode.keras
 import keras
-from fit import write_job
-from score_tasks import TASKS, Setting, Task
+from score_tasks import TASKS, Program, Setting, Task
 
 MACHINES = 8
 SCHEDULE_LENGTHS = 8  # among which the shortest is searched
@@ -50,22 +50,26 @@ class Curve:
         return next((epoch for epoch, loss in enumerate(self.losses, 1) if loss <= target), None)
 
 
+def build(task: Task, data: Path, directory: Path, seed: int) -> Program:
+    keras.backend.clear_session()
+    keras.utils.set_random_seed(seed)
+    program = task.build(Setting(data, task.epochs * task.steps_per_epoch, directory))
+    program.arguments.update(epochs=task.epochs, steps_per_epoch=task.steps_per_epoch, verbose=0)
+    return program
+
+
 def fit_once(task: Task, data: Path, directory: Path, seed: int, machines: int) -> Curve:
     """Return the stored result of a fit, which runs first if there is none."""
     name = "cluster" if machines > 1 else f"one-{task.epochs}"
     path = directory / f"{name}.json"
     if path.exists():
         return Curve.read(path)
-    keras.backend.clear_session()
-    keras.utils.set_random_seed(seed)
-    model, arguments, score = task.build(Setting(data, task.epochs * task.steps_per_epoch, directory))
-    arguments |= {"epochs": task.epochs, "steps_per_epoch": task.steps_per_epoch, "verbose": 0}
+    model, arguments, score = build(task, data, directory, seed)
     before, start = score() if score else 0, time.perf_counter()
     history = dlnode.keras.fit(model, **arguments, machines=machines, dir=directory / name)
     seconds = time.perf_counter() - start
     losses = [before, score()] if score else history.history["val_loss"]
     curve = Curve(task.steps_per_epoch, losses, not score, history.model_sha256, seconds)
-    write_job(directory / name)
     partial = path.with_suffix(".partial")
     partial.write_text(json.dumps(asdict(curve)))
     partial.replace(path)
@@ -112,12 +116,11 @@ def report_seed(directory: Path) -> float | None:
     target, of_one, of_cluster = epochs_to_target(cluster, ones)
     steps = cluster.steps_per_epoch
     row += f" {target:.5g} | {of_one * steps} | {of_cluster * steps} | {MACHINES * of_one / of_cluster:.1f} |"
-    alone_times, cluster_times = directory.parent / "one.json", directory.parent / "cluster.json"
-    if not (alone_times.exists() and cluster_times.exists()):
+    times = directory.parent / "times.json"
+    if not times.exists():
         print(f"{row} |")
         return None
-    speedup = of_one * epoch_seconds(alone_times, "One", steps)
-    speedup /= of_cluster * epoch_seconds(cluster_times, "Cluster", steps)
+    speedup = of_one * epoch_seconds(times, "One", steps) / (of_cluster * epoch_seconds(times, "Cluster", steps))
     print(f"{row} {speedup:.1f} |")
     return speedup
 
@@ -141,13 +144,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     commands = parser.add_subparsers(dest="command", required=True)
     commands.add_parser("report").add_argument("directory", type=Path)
-    training = commands.add_parser("train")
-    training.add_argument("directory", type=Path)
-    training.add_argument("data", type=Path)
-    training.add_argument("task", choices=TASKS)
-    training.add_argument("seed", type=int)
-    training.add_argument("--epochs", type=int, help="instead of the task's, for a trial in another directory")
-    training.add_argument("--steps", type=int, help="of an epoch, likewise")
+    for name in "train", "program":
+        command = commands.add_parser(name)
+        command.add_argument("directory", type=Path)
+        command.add_argument("data", type=Path)
+        command.add_argument("task", choices=TASKS)
+        command.add_argument("seed", type=int)
+        command.add_argument("--epochs", type=int, help="instead of the task's, for a trial in another directory")
+        command.add_argument("--steps", type=int, help="of an epoch, likewise")
     arguments = parser.parse_args()
     if arguments.command == "report":
         report(arguments.directory)
@@ -156,7 +160,11 @@ def main() -> None:
     task = replace(task, epochs=arguments.epochs or task.epochs)
     task = replace(task, steps_per_epoch=arguments.steps or task.steps_per_epoch)
     directory = arguments.directory.resolve() / arguments.task / f"seed-{arguments.seed}"
-    train(task, arguments.data, directory, arguments.seed)
+    if arguments.command == "train":
+        train(task, arguments.data, directory, arguments.seed)
+    else:
+        program = build(task, arguments.data, directory, arguments.seed)
+        dlnode.keras.fit(program.model, **program.arguments)
 
 
 if __name__ == "__main__":
