@@ -180,7 +180,8 @@ func (c *Cluster) startAfter(restarts replica.Restarts, data view.DataCopy, id s
 		p.fact.Room, minNodes = p.drawRoom(), 1
 	}
 	p.host = replica.NewHost(replica.HostConfig{
-		Task: p.task, Self: p.fact, MinNodes: minNodes, Expect: expect, ExpectFor: 3 * time.Second, Donor: c.opt.Faults.Donors,
+		Task: p.task, Self: p.fact, MinNodes: minNodes, Expect: expect, ExpectFor: 3 * time.Second,
+		Donor:      c.opt.Faults.Donors,
 		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
 		Base: p.base(), Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store, StateWait: cmp.Or(c.opt.StateWait, stateWait),
 		OfferEpoch: p.epochOfferer(), Returned: restarts.Returns > 0, CanResume: p.task.Job.CanResume,

@@ -23,8 +23,8 @@ func TestSurvivorsWithoutRoomForABatchSaveAndWait(t *testing.T) {
 		c.running()[0].kill(killed)
 		c.run(20 * time.Second)
 		for _, p := range c.running() {
-			if p.inView() || saved[p] != p.state().Transition {
-				t.Errorf("%s has saved version %d of %d; it trains: %t", p.id, saved[p], p.state().Transition, p.inView())
+			if version := p.state().Transition; p.inView() || saved[p] != version {
+				t.Errorf("%s has saved version %d of %d; it trains: %t", p.id, saved[p], version, p.inView())
 			}
 		}
 		c.startLate("late")
