@@ -80,6 +80,7 @@ const (
 	searchName       = "search.yaml"
 	epochStatesName  = "epoch-states"
 	feedName         = "feed"
+	feedRelayName    = "feed-relay.json"
 	inputsName       = "inputs"
 )
 
@@ -205,6 +206,9 @@ func EpochStates(checkpoints string) string { return filepath.Join(checkpoints, 
 
 // Feed returns the directory of package inbox in a directory of checkpoints.
 func Feed(checkpoints string) string { return filepath.Join(checkpoints, feedName) }
+
+// FeedRelay returns the file by which the node of a host finds its client's feed: see inbox.Relay.
+func FeedRelay(checkpoints string) string { return filepath.Join(checkpoints, feedRelayName) }
 
 // Around returns a path and its three parents, which reach from RUN/checkpoints/FINGERPRINT/VERSION to RUN.
 func Around(path string) []Dir { return withParents(Dir(path), 3) }

@@ -266,7 +266,7 @@ def test_a_block_is_written_again_if_it_or_its_program_is_truncated(name: str, t
     layout, arrays = _blocks.Layout([3, 1], True, False), [floats(2, 3), np.arange(5)]
     writer = _blocks.Writer(tmp_path, layout, 1 << 20)
     for program in b"first", b"second", b"":
-        writer.append(_encoding.Tensors(arrays, 2, program, is_for_step=True), _encoding.Flags.IS_LAST)
+        writer.append(_encoding.Tensors(arrays, 2, program, is_for_step=True).divided(1), _encoding.Flags.IS_LAST)
     assert _blocks.Writer(tmp_path, layout, 1 << 20).position == writer.position
     truncated = writer.directory / name
     truncated.write_bytes(truncated.read_bytes()[:-1])
@@ -309,28 +309,30 @@ def test_machines_follows_a_dataset_that_its_hook_changes() -> None:
 
 
 def test_the_advice_names_the_source_or_the_link() -> None:
-    def advice(waited: float, reading: float, is_remote: bool, tracing: float = 0, is_full: bool = False) -> str:
-        feeder: Any = SimpleNamespace(samples=1000, seconds=reading, bytes=5e7, last_step=None, has_been_full=is_full)
+    def advice(waited: float, reading: float, copying: float = 0, tracing: float = 0, is_full: bool = False) -> str:
+        feeder: Any = SimpleNamespace(samples=1000, seconds=reading, last_step=None, has_been_full=is_full)
         feeder.has_lacked_space = False
         feeder.position, feeder.tracing_seconds, feeder.programs = _blocks.Position(), tracing, {b"step"}
-        pace, texts = _pace.Pace(feeder, is_remote), []
+        pace, texts = _pace.Pace(feeder, is_remote=True), []
         for turn in range(3):  # the nodes had waited for an hour before this process began
             feed = {"samples": 1000 * turn, "seconds": 2 * turn, "waited_seconds": 3600 + waited * turn}
+            feed["copy_seconds"] = copying * turn
             texts.append(pace.advice({"node": "a", "generation": 0, "step": 1 + turn, "feed": feed}) or "")
         assert sum(map(bool, texts)) <= 1
         return "".join(texts)
 
-    assert advice(1, 3, False) == ""
-    assert "could train on 500 samples/s, but Python reads 100." in advice(8, 10, False)
-    assert "the link from Python carries 100 (5.0 MB/s)" in advice(8, 1, True)
-    assert "Python traces a step for each new shape" in advice(8, 0.1, False, tracing=10)
-    assert "a faster disk" in advice(8, 1, False, is_full=True)
-    assert "free some CPU cores" in advice(8, 1, False)
+    assert advice(0.6, 3) == ""
+    assert "80% of the time: they could train on 500 samples/s, but Python reads 100." in advice(8, 10)
+    assert "Python reads 100." in advice(8, 10, copying=8)
+    assert "the link from Python carries 100." in advice(8, 6, copying=8)
+    assert "Python traces a step for each new shape" in advice(8, 0.1, tracing=10)
+    assert "a faster disk" in advice(8, 1, copying=1, is_full=True)
+    assert "speed up its callbacks" in advice(8, 1, copying=1)
 
 
 def test_a_wait_for_a_lost_node_gives_no_advice() -> None:
     feeder: Any = SimpleNamespace(position=_blocks.Position(), has_lacked_space=False)
     pace = _pace.Pace(feeder, is_remote=True)
     for generation, step, waited in (1, 1, 0), (1, 2, 0), (2, 2, 0), (2, 3, 15), (2, 9, 15):
-        feed = {"samples": 1000 * step, "seconds": step, "waited_seconds": waited}
+        feed = {"samples": 1000 * step, "seconds": step, "waited_seconds": waited, "copy_seconds": 0}
         assert not pace.advice({"node": "a", "generation": generation, "step": step, "feed": feed})

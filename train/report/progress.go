@@ -43,6 +43,7 @@ type FeedPace struct {
 	Samples uint64  `json:"samples"`        // of the steps in which the node has taken part, on all nodes
 	Seconds float64 `json:"seconds"`        // that these steps took once they had their batches
 	Waited  float64 `json:"waited_seconds"` // for those batches, apart from the first one of each epoch
+	Copying float64 `json:"copy_seconds"`   // the part of that wait in which the batches were written, and on their way
 }
 
 // currentFor is how long a Progress counts as current. Nodes report it about five times a second.

@@ -4,6 +4,9 @@
 // earlier batches, so a state that records one hash has named all its data. The writer groups consecutive batches into
 // blocks, which are files that never change. Where a block ends affects neither a hash nor a result.
 //
+// A batch has a head and some parts. The head has the label, the shapes, and a hash of each part. A part has the values
+// of some samples. So a node needs all heads, but only the parts that it computes.
+//
 // docs/reference/feed.md has the format.
 package batches
 
@@ -16,6 +19,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
@@ -135,67 +139,76 @@ func (l *Layout) columns() []Input {
 	return all
 }
 
-// A Batch is immutable and safe for concurrent use. It shares the memory of its block.
+// A Batch has its head, and may lack any of its parts. It never loses one, and is safe for concurrent use.
 type Batch struct {
 	Label
 	Number   uint64
 	Previous Hash
 
-	// Tensors is the batch of a traced step, whose memory need not be aligned. It is nil if the batch has columns.
-	Tensors []program.Tensor
+	// Tensors has the shapes in the batch of a traced step. It is nil if the batch has columns.
+	Tensors []program.Shape
 
-	programHash    *Hash // in a block of version 2, the name of Label.Program
-	inputs         []column
-	target, weight column
-	nonfinite      bool // as in Layout
+	layout      *Layout
+	shapes      []program.Shape // of the tensors or the columns
+	programHash *Hash           // in a block of version 2, the name of Label.Program
+	place       Extent          // of all its values
+
+	partSamples int
+	partHashes  []byte                     // nil in version 1, whose only part is in the head
+	parts       []atomic.Pointer[[][]byte] // the values in each tensor; nil while the part is missing
 }
 
-// A column holds one part of all samples of a batch.
-type column struct {
-	Input
-	valueBytes int // 1 for unsigned integers, or 4 for float32
-	values     []byte
-}
-
-// Read copies sample i. It returns an error if a value is not finite, unless the layout allows that. With Tensors,
-// which a step reads itself, all values are 0.
+// Read copies sample i. It returns an error if that is missing. So it does if a value is not finite, unless the layout
+// allows that. With Tensors, which a step reads itself, all values are 0.
 func (b *Batch) Read(i int, x, y []float32) error {
+	if b.parts[i/b.partSamples].Load() == nil {
+		return errors.New("it has not arrived")
+	}
 	if b.Tensors != nil {
 		clear(x)
 		clear(y)
 		return nil
 	}
 	rest := x
-	for k := range b.inputs {
-		b.inputs[k].read(i, rest)
-		rest = rest[b.inputs[k].Width:]
+	for k, input := range b.layout.Inputs {
+		b.readColumn(k, i, input.Divisor, rest[:input.Width])
+		rest = rest[input.Width:]
 	}
-	b.target.read(i, y)
-	if !b.nonfinite && kernel.MaxExponent(x) == 0xff || kernel.MaxExponent(y) == 0xff {
+	if b.layout.Target > 0 {
+		b.readColumn(len(b.layout.Inputs), i, 1, y[:b.layout.Target])
+	}
+	if !b.layout.Nonfinite && kernel.MaxExponent(x) == 0xff || kernel.MaxExponent(y) == 0xff {
 		return errors.New("it has a value that is not finite")
 	}
 	return nil
 }
 
-// Weight returns the weight of sample i. The layout must have weights.
+// Weight returns the weight of sample i, or 0 if that is missing. The layout must have weights.
 func (b *Batch) Weight(i int) float32 {
 	var weight [1]float32
-	b.weight.read(i, weight[:])
+	if b.parts[i/b.partSamples].Load() != nil {
+		b.readColumn(len(b.shapes)-1, i, 1, weight[:])
+	}
 	return weight[0]
 }
 
-// read converts the values of sample i in the same way as the dataset "arrays" does.
-func (c *column) read(i int, dst []float32) {
-	dst = dst[:c.Width]
-	row := c.values[i*c.Width*c.valueBytes:][:c.Width*c.valueBytes]
-	if c.valueBytes == 1 {
-		arrays.ScaleBytes(dst, row, c.Divisor)
+func (b *Batch) readColumn(k, i int, divisor float64, dst []float32) {
+	values := *b.parts[i/b.partSamples].Load()
+	readRow(dst, values[k], b.shapes[k].Type, i%b.partSamples, divisor)
+}
+
+// readRow converts row i of a matrix in the same way as the dataset "arrays" does.
+func readRow(dst []float32, matrix []byte, t program.Type, i int, divisor float64) {
+	rowBytes := len(dst) * t.Size()
+	row := matrix[i*rowBytes:][:rowBytes]
+	if t == program.Uint8 {
+		arrays.ScaleBytes(dst, row, divisor)
 		return
 	}
 	copy(bytesOf(dst), row)
-	if c.Divisor != 1 {
+	if divisor != 1 {
 		for k, value := range dst {
-			dst[k] = float32(float64(value) / c.Divisor)
+			dst[k] = float32(float64(value) / divisor)
 		}
 	}
 }
@@ -233,64 +246,44 @@ func (l Label) encode() []byte {
 	return binary.LittleEndian.AppendUint64(data, math.Float64bits(l.Rate))
 }
 
-// decode reads and verifies the batch of version 1 at the start of data, and returns the rest of data.
-func (b *Batch) decode(data []byte, layout *Layout) (rest []byte, err error) {
-	shapes := layout.columns()
-	if len(data) < 2*len(Hash{})+labelBytes+len(shapes) {
-		return nil, errTruncated
+// decodeColumns reads and verifies a batch of version 1.
+func (b *Batch) decodeColumns(c *cursor) error {
+	b.Previous, b.Hash = c.hash(), c.hash()
+	hashed, columns := c.rest, b.layout.columns()
+	label, valueBytes := c.bytes(labelBytes), c.bytes(int64(len(columns)))
+	if c.isTruncated {
+		return errTruncated
 	}
-	data = data[copy(b.Previous[:], data):]
-	hashed := data[copy(b.Hash[:], data):]
-	encoding, err := b.decodeLabel(hashed, hasProgram, layout)
+	encoding, err := b.decodeLabel(label, hasProgram, b.layout)
 	if err != nil {
-		return nil, err
+		return err
 	}
-
-	columns, rest := make([]column, len(shapes)), hashed[labelBytes+len(shapes):]
-	for k, shape := range shapes {
-		valueBytes := int(hashed[labelBytes+k])
-		if valueBytes != 1 && valueBytes != 4 {
-			return nil, fmt.Errorf("its values have %d bytes, want 1 or 4", valueBytes)
+	values := make([][]byte, len(columns))
+	for k, column := range columns {
+		t, isKnown := columnTypes[valueBytes[k]]
+		if !isKnown {
+			return fmt.Errorf("its values have %d bytes, want 1 or 4", valueBytes[k])
 		}
-		size := int64(b.Samples) * int64(shape.Width) * int64(valueBytes)
-		if size > int64(len(rest)) {
-			return nil, errTruncated
-		}
-		columns[k], rest = column{shape, valueBytes, rest[:size]}, rest[size:]
+		b.shapes = append(b.shapes, t.Of(b.Samples, column.Width))
+		values[k] = c.bytes(int64(b.Samples) * int64(column.Width) * int64(t.Size()))
 	}
 	if encoding&hasProgram != 0 {
-		if len(rest) < 4 || uint64(binary.LittleEndian.Uint32(rest)) > uint64(len(rest)-4) {
-			return nil, errTruncated
-		}
-		end := 4 + int(binary.LittleEndian.Uint32(rest))
-		b.Program, rest = string(rest[4:end]), rest[end:]
+		b.Program = string(c.bytes(c.number(4)))
 	}
-	if hashOf(b.Previous, hashed[:len(hashed)-len(rest)]) != b.Hash {
-		return nil, errCorrupt
+	switch {
+	case c.isTruncated:
+		return errTruncated
+	case hashOf(b.Previous, hashed[:len(hashed)-len(c.rest)]) != b.Hash:
+		return errCorrupt
+	case b.Samples == 0:
+		return nil
 	}
-	return rest, b.setColumns(columns, layout)
+	b.partSamples, b.parts = b.Samples, make([]atomic.Pointer[[][]byte], 1)
+	return Part{b, 0}.keep(values)
 }
 
-func (b *Batch) setColumns(columns []column, layout *Layout) error {
-	b.inputs, b.target, b.nonfinite = columns[:len(layout.Inputs)], column{}, layout.Nonfinite
-	if layout.Target > 0 {
-		b.target = columns[len(layout.Inputs)]
-	}
-	if layout.HasWeights {
-		b.weight = columns[len(columns)-1]
-		return b.checkWeights()
-	}
-	return nil
-}
-
-func (b *Batch) checkWeights() error {
-	for i := range b.Samples {
-		if w := b.Weight(i); !(w >= 0 && w <= math.MaxFloat32) {
-			return fmt.Errorf("the weight of sample %d is %v, want a finite number of at least 0", i, w)
-		}
-	}
-	return nil
-}
+// columnTypes has the types that a column may have, by the bytes of a value.
+var columnTypes = map[byte]program.Type{1: program.Uint8, 4: program.Float32}
 
 func hashOf(previous Hash, batch []byte) Hash {
 	h := sha256.New()

@@ -15,7 +15,7 @@ var layout = &Layout{Inputs: []Input{{2, 1}, {1, 4}}, Target: 1, HasWeights: tru
 // blockOf returns a block with one batch of two samples, whose number is 5.
 func blockOf(l Label, weight float32) []byte {
 	batch, _ := Encode(Hash{7}, l, []float32{1, 2, 3, 4}, []float32{8, 12}, []float32{5, 6}, []float32{0.5, weight})
-	return append(Header{First: 5, End: 6, KeepFrom: 2}.Encode(), batch...)
+	return append(Header{First: 5, End: 6}.Encode(), batch...)
 }
 
 func TestABatchIsReadAsItWasWritten(t *testing.T) {
@@ -78,7 +78,7 @@ func TestInvalidBlocksAreRejected(t *testing.T) {
 
 func FuzzBlock(f *testing.F) {
 	f.Add(blockOf(Label{Samples: 2}, 1))
-	f.Add(tensorBlockOf("", nil, graphs...))
+	f.Add(tensorBlockOf("", graphs...))
 	f.Add(Header{End: math.MaxInt64}.Encode())
 	fuzz.Run(f, func(t *testing.T, data []byte) {
 		block, err := Decode(data, layout)

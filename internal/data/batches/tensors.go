@@ -6,12 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
 // In a block of version 2, a batch is a list of typed tensors. Its hash covers only a head, which has the shapes and a
-// hash of each part of the values. So a node could verify a part of the samples without having the others.
+// hash of each part of the values. So a node can verify a part of the samples without having the others.
 
 // typeCodes has the element types, in the order of their numbers in a block.
 var typeCodes = []program.Type{
@@ -26,7 +27,7 @@ type cursor struct {
 }
 
 func (c *cursor) bytes(n int64) (field []byte) {
-	if n > int64(len(c.rest)) {
+	if n < 0 || n > int64(len(c.rest)) {
 		c.rest, c.isTruncated = nil, true
 		return nil
 	}
@@ -61,96 +62,70 @@ func (c *cursor) shape() (program.Shape, error) {
 	return shape, nil
 }
 
-// decodeTensors is decode for a block of version 2.
-func (b *Batch) decodeTensors(data []byte, layout *Layout) (rest []byte, err error) {
-	c := &cursor{rest: data}
+// prefixBytes is the length of the two numbers that begin a batch: the lengths of its head and of its values.
+const prefixBytes = 4 + 8
+
+// decodeHead reads and verifies the head of a batch of version 2, whose values have some length.
+func (b *Batch) decodeHead(head []byte, valueBytes int64) error {
+	c := &cursor{rest: head}
 	b.Previous, b.Hash = c.hash(), c.hash()
-	head := c.rest
+	if hashOf(b.Previous, c.rest) != b.Hash {
+		return errCorrupt
+	}
 	label := c.bytes(labelBytes)
 	if c.isTruncated {
-		return nil, errTruncated
+		return errTruncated
 	}
-	encoding, err := b.decodeLabel(label, hasProgram|isForStep, layout)
+	encoding, err := b.decodeLabel(label, hasProgram|isForStep, b.layout)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	partSamples := int(c.number(4))
-	tensors := make([]program.Tensor, c.number(2))
-	for i := range tensors {
-		if tensors[i].Shape, err = c.shape(); err != nil {
-			return nil, err
+	if b.partSamples = int(c.number(4)); b.partSamples < 1 {
+		return errors.New("its parts have no samples")
+	}
+	b.shapes = make([]program.Shape, c.number(2))
+	for i := range b.shapes {
+		if b.shapes[i], err = c.shape(); err != nil {
+			return err
 		}
+		valueBytes -= int64(b.shapes[i].Bytes())
 	}
 	if encoding&hasProgram != 0 {
 		b.programHash = new(c.hash())
 	}
-	if partSamples < 1 {
-		return nil, errors.New("its parts have no samples")
+	parts := (b.Samples + b.partSamples - 1) / b.partSamples
+	b.partHashes = c.bytes(int64(parts) * sha256.Size)
+	if c.isTruncated || len(c.rest) > 0 || valueBytes != 0 {
+		return errors.New("its head or its values have another length than its shapes require")
 	}
-	parts := &cursor{rest: c.bytes(int64((b.Samples+partSamples-1)/partSamples) * sha256.Size)}
-	head = head[:len(head)-len(c.rest)]
-	for i := range tensors {
-		tensors[i].Data = c.bytes(int64(tensors[i].Bytes()))
-	}
-	if c.isTruncated {
-		return nil, errTruncated
-	}
+	b.parts = make([]atomic.Pointer[[][]byte], parts)
 
-	isIntact := hashOf(b.Previous, head) == b.Hash
-	for first := 0; isIntact && first < b.Samples; first += partSamples {
-		isIntact = hashOfPart(tensors, b.Samples, first, partSamples) == parts.hash()
-	}
 	switch {
-	case !isIntact:
-		return nil, errCorrupt
 	case b.Samples == 0:
-		return c.rest, nil
-	case encoding&isForStep != 0 && layout.HasWeights:
-		return nil, errors.New("it has the tensors of a step, but the job has a column of weights")
-	case encoding&isForStep != 0:
-		b.Tensors = tensors
-		return c.rest, checkBools(tensors)
+		return nil
+	case encoding&isForStep == 0:
+		return b.checkColumns()
+	case b.layout.HasWeights:
+		return errors.New("it has the tensors of a step, but the job has a column of weights")
 	}
-	return c.rest, b.setTensorColumns(tensors, layout)
-}
-
-// hashOfPart returns the hash of the values of count samples of a batch, from the first on. A sample has an equal share
-// of the elements of each tensor, rounded up, as far as the elements last.
-func hashOfPart(tensors []program.Tensor, samples, first, count int) Hash {
-	h := sha256.New()
-	for _, t := range tensors {
-		sampleBytes := (t.Len() + samples - 1) / samples * t.Type.Size()
-		end := min(min(first+count, samples)*sampleBytes, len(t.Data))
-		h.Write(t.Data[min(first*sampleBytes, end):end])
-	}
-	return Hash(h.Sum(nil))
-}
-
-func checkBools(tensors []program.Tensor) error {
-	for i, t := range tensors {
-		if t.Type == program.Bool && slices.ContainsFunc(t.Data, func(value byte) bool { return value > 1 }) {
-			return fmt.Errorf("its tensor %d has a bool other than 0 and 1", i)
-		}
-	}
+	b.Tensors = b.shapes
 	return nil
 }
 
-// setTensorColumns takes some tensors for the columns of the job.
-func (b *Batch) setTensorColumns(tensors []program.Tensor, layout *Layout) error {
-	shapes := layout.columns()
-	if len(tensors) != len(shapes) {
-		return fmt.Errorf("it has %d tensors, but the job has %d columns", len(tensors), len(shapes))
+// checkColumns returns an error unless the tensors are the columns of the job.
+func (b *Batch) checkColumns() error {
+	columns := b.layout.columns()
+	if len(b.shapes) != len(columns) {
+		return fmt.Errorf("it has %d tensors, but the job has %d columns", len(b.shapes), len(columns))
 	}
-	columns := make([]column, len(shapes))
-	for k, t := range tensors {
-		hasType := t.Type == program.Float32 || t.Type == program.Uint8
-		if !hasType || t.Rank() == 0 || t.Dims[0] != b.Samples || t.Len() != b.Samples*shapes[k].Width {
+	for k, s := range b.shapes {
+		hasType := s.Type == program.Float32 || s.Type == program.Uint8
+		if !hasType || s.Rank() == 0 || s.Dims[0] != b.Samples || s.Len() != b.Samples*columns[k].Width {
 			const text = "its tensor %d is %v, want %d samples of %d values in float32 or uint8"
-			return fmt.Errorf(text, k, t.Shape, b.Samples, shapes[k].Width)
+			return fmt.Errorf(text, k, s, b.Samples, columns[k].Width)
 		}
-		columns[k] = column{shapes[k], t.Type.Size(), t.Data}
 	}
-	return b.setColumns(columns, layout)
+	return nil
 }
 
 // EncodeTensors returns a batch for a traced step as a block of version 2 stores it, and its hash. Each part has
@@ -169,14 +144,17 @@ func EncodeTensors(previous Hash, l Label, partSamples int, tensors ...program.T
 		name := HashOfProgram(l.Program)
 		head = append(head, name[:]...)
 	}
-	for first := 0; first < l.Samples; first += partSamples {
-		part := hashOfPart(tensors, l.Samples, first, partSamples)
+	b := &Batch{Label: l, shapes: program.ShapesOf(tensors), partSamples: partSamples}
+	var values []byte
+	for _, t := range tensors {
+		values = append(values, t.Data...)
+	}
+	for index := 0; index*partSamples < l.Samples; index++ {
+		part := hashOfPart(Part{b, index}.cut(values))
 		head = append(head, part[:]...)
 	}
 	hash := hashOf(previous, head)
-	encoded := slices.Concat(previous[:], hash[:], head)
-	for _, t := range tensors {
-		encoded = append(encoded, t.Data...)
-	}
-	return encoded, hash
+	prefix := binary.LittleEndian.AppendUint32(nil, uint32(2*len(hash)+len(head)))
+	prefix = binary.LittleEndian.AppendUint64(prefix, uint64(len(values)))
+	return slices.Concat(prefix, previous[:], hash[:], head, values), hash
 }

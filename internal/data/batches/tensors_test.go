@@ -19,32 +19,59 @@ var (
 )
 
 // tensorBlockOf returns a block of version 2 with one batch of three samples, in two parts.
-func tensorBlockOf(text string, listed []Hash, tensors ...program.Tensor) []byte {
+func tensorBlockOf(text string, tensors ...program.Tensor) []byte {
 	batch, _ := EncodeTensors(Hash{7}, Label{Samples: 3, Program: text}, 2, tensors...)
-	return AppendPrograms(append(Header{End: 1, HasTensors: true}.Encode(), batch...), listed...)
+	return append(Header{End: 1, HasTensors: true}.Encode(), batch...)
 }
 
 func TestTensorsKeepTheirTypesAndShapes(t *testing.T) {
 	t.Parallel()
-	block, err := Decode(tensorBlockOf("step", []Hash{HashOfProgram("step")}, graphs...), stepLayout)
+	block, err := Decode(tensorBlockOf("step", graphs...), stepLayout)
 	if err != nil {
 		t.Fatal(err)
-	}
-	if err := block.SetPrograms(func(Hash) (string, error) { return "other", nil }); err == nil {
-		t.Error("another program was accepted")
 	}
 	if err := block.SetPrograms(func(Hash) (string, error) { return "step", nil }); err != nil {
 		t.Fatal(err)
 	}
-	isSame := func(a, b program.Tensor) bool { return a.Equal(b.Shape) && slices.Equal(a.Data, b.Data) }
-	if b := block.Batch(0); b.Program != "step" || !slices.EqualFunc(b.Tensors, graphs, isSame) {
+	b := block.Batch(0)
+	if b.Program != "step" || !slices.EqualFunc(b.Tensors, program.ShapesOf(graphs), program.Shape.Equal) {
 		t.Errorf("got %+v", b)
+	}
+	for i, want := range graphs {
+		got := slices.Repeat([]byte{9}, len(want.Data)+1)
+		if b.CopyValues(got, i, 0); !slices.Equal(got, append(slices.Clone(want.Data), 0)) {
+			t.Errorf("tensor %d has the bytes %v, want %v and a zero", i, got, want.Data)
+		}
+	}
+}
+
+func TestAPartIsVerifiedAndReadWithoutTheOthers(t *testing.T) {
+	t.Parallel()
+	data := tensorBlockOf("", graphs...)
+	block, err := Decode(data, stepLayout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := block.Batch(0).WithoutParts()
+	first, last := Part{b, 0}, Part{b, 1}
+	if err := last.Fill(first.cut(data)); err == nil {
+		t.Error("the values of another part were accepted")
+	}
+	if err := last.Fill(last.cut(data)); err != nil {
+		t.Fatal(err)
+	}
+	got := program.NewTensor(program.Float64.Of(1))
+	if b.CopyValues(got.Data, 0, 16); program.Elements[float64](got)[0] != 3 || b.Read(2, nil, nil) != nil {
+		t.Errorf("the last sample is %v, or cannot be read", got.Data)
+	}
+	if missing := Missing(b.Parts(1, 3)); !slices.Equal(missing, []Part{first}) || b.Read(1, nil, nil) == nil {
+		t.Errorf("%v are missing, or the second sample can be read", missing)
 	}
 }
 
 func TestEachByteOfABatchOfTensorsIsVerified(t *testing.T) {
 	t.Parallel()
-	valid := tensorBlockOf("step", []Hash{HashOfProgram("step")}, graphs...)
+	valid := tensorBlockOf("step", graphs...)
 	for i := HeaderBytes; i < len(valid); i++ {
 		flipped := slices.Clone(valid)
 		flipped[i] ^= 1
@@ -60,9 +87,8 @@ func TestEachByteOfABatchOfTensorsIsVerified(t *testing.T) {
 func TestInvalidTensorsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, data := range map[string][]byte{
-		"does not list its program": tensorBlockOf("step", nil, graphs...),
-		"other than 0 and 1":        tensorBlockOf("", nil, program.TensorOf[uint8](program.Bool.Of(3), 0, 1, 2)),
-		"elements":                  tensorBlockOf("", nil, program.Tensor{Shape: program.Int8.Of(1<<30, 0, 1<<30)}),
+		"other than 0 and 1": tensorBlockOf("", program.TensorOf[uint8](program.Bool.Of(3), 0, 1, 2)),
+		"elements":           tensorBlockOf("", program.Tensor{Shape: program.Int8.Of(1<<30, 0, 1<<30)}),
 	} {
 		if _, err := Decode(data, stepLayout); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want one with %q", err, want)

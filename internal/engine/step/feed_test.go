@@ -22,7 +22,7 @@ func fedTask(t *testing.T, f testjobs.Fed) (*Task, *batches.Block) {
 		t.Fatal(err)
 	}
 	feed := f.Batches()
-	block, err := batches.Decode(testjobs.Block(feed, 0, len(feed), 0), task.FeedLayout())
+	block, err := batches.Decode(testjobs.Block(feed, 0, len(feed)), task.FeedLayout())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -115,7 +115,7 @@ func TestPooledStepsResumeFromEachStateWithAnyThreads(t *testing.T) {
 			var feed *batches.Block
 			if tr.Fed {
 				all := must(tr.Batches())(t)
-				feed = must(batches.Decode(testjobs.Block(all, 0, len(all), 0), task.FeedLayout()))(t)
+				feed = must(batches.Decode(testjobs.Block(all, 0, len(all)), task.FeedLayout()))(t)
 			}
 			if s := expectResumable(t, task, feed); tr.Fed && s.Feed.Batches != feed.End {
 				t.Errorf("the run has consumed %d of %d batches", s.Feed.Batches, feed.End)

@@ -80,7 +80,7 @@ func (p *programPasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g
 	w.lockstep.begin(record, step.Exchanges)
 	received := record.received
 	if mb.fed != nil && mb.fed.batch.Tensors != nil {
-		pass.BeginWithTensors(step, mb.index, mb.fed.batch.Tensors, w.grads)
+		pass.BeginReading(step, mb.index, mb.fed.batch.CopyValues, w.grads)
 	} else {
 		pass.Begin(step, mb.index, w.current.batch.X, w.grads)
 	}

@@ -69,9 +69,9 @@ func takingRows(f *program.Function, states, samples int) *program.Function {
 }
 
 // CheckTensors returns an error unless the step takes a batch of some tensors.
-func (s *Step) CheckTensors(batch []program.Tensor) error {
-	if !slices.EqualFunc(batch, s.Batch, func(t program.Tensor, want program.Shape) bool { return t.Equal(want) }) {
-		return s.failure(fmt.Errorf("it takes the tensors %v, but the batch has %v", s.Batch, program.ShapesOf(batch)))
+func (s *Step) CheckTensors(batch []program.Shape) error {
+	if !slices.EqualFunc(batch, s.Batch, program.Shape.Equal) {
+		return s.failure(fmt.Errorf("it takes the tensors %v, but the batch has %v", s.Batch, batch))
 	}
 	return nil
 }

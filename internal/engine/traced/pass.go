@@ -36,14 +36,21 @@ func (p *Pass) Begin(s *Step, index int, samples, gradient []float32) {
 
 // BeginWithTensors is like Begin, given the whole batch with the shapes of Step.Batch.
 func (p *Pass) BeginWithTensors(s *Step, index int, batch []program.Tensor, gradient []float32) {
+	p.BeginReading(s, index, func(dst []byte, tensor, offset int) {
+		whole := batch[tensor].Data
+		clear(dst[copy(dst, whole[min(offset, len(whole)):]):])
+	}, gradient)
+}
+
+// BeginReading is like BeginWithTensors, but needs only the microbatch. read fills dst from an offset in the bytes of
+// a tensor, and with zeros after their end.
+func (p *Pass) BeginReading(s *Step, index int, read func(dst []byte, tensor, offset int), gradient []float32) {
 	microbatch := p.begin(s, index, gradient)
 	if s.plan.IsPooled { // the batch is the microbatch
 		microbatch.Offset = 0
 	}
-	for i, whole := range batch {
-		part := p.slots[i].Data
-		first := min(len(part)/microbatch.Size*microbatch.Offset, len(whole.Data))
-		clear(part[copy(part, whole.Data[first:]):])
+	for i, part := range p.slots[:s.plan.BatchTensors] {
+		read(part.Data, i, len(part.Data)/microbatch.Size*microbatch.Offset)
 	}
 }
 

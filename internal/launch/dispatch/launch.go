@@ -115,7 +115,6 @@ func (c *client) startChores(ctx context.Context, isNew bool) (end func()) {
 		c.helpers.Go(func() { c.collectOffers(ctx) })
 	}
 	if c.feed != nil {
-		c.helpers.Go(func() { c.sendFeed(ctx) })
 		c.helpers.Go(func() { c.fetchCheckpoints(ctx) })
 	}
 	if c.page != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 )
 
-// The nodes drop a frozen or cut-off machine within a second, but its connection ends only much later. The feed and
-// the states of epochs must not wait for it meanwhile. So a machine is left behind once it is silent and another one
-// reports a later view. Silence alone would also be that of a slow link.
+// The nodes drop a frozen or cut-off machine within a second, but its connection ends only much later. The checkpoints
+// of a feed and the states of epochs must not wait for it meanwhile. So a machine is left behind once it is silent and
+// another one reports a later view. Silence alone would also be that of a slow link.
 
 // leftBehindAfter is how long such a machine has not answered a poll.
 const leftBehindAfter = 1500 * time.Millisecond

@@ -169,8 +169,7 @@ func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 		if l.feed == nil {
 			return nil, errors.New("the job has no feed")
 		}
-		server := inbox.Server{Store: l.feed, Layout: l.task.FeedLayout()}
-		return server.AnswerDurably(ctx, name, r.Offset, r.Length)
+		return l.feed.Answer(ctx, name)
 	}
 	data, err := l.data()
 	if err != nil {

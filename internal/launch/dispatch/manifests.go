@@ -216,16 +216,7 @@ func memoryOf(t *step.Task, threads, sharing int) int64 {
 func storageOf(t *step.Task, nodes int) int64 {
 	const journals = 512 << 20
 	checkpoints := int64(cmp.Or(t.Job.Checkpoint.Keep, 20) + 3)
-	return cachedBytes(t, nodes) + 2*t.HeldBytes() + checkpoints*t.StateBytes() + feedBytes(t) + journals
-}
-
-// feedBytes returns the space for the blocks of a feed, with a reserve above the bound of the Python package.
-func feedBytes(t *step.Task) int64 {
-	if !t.HasFeed() {
-		return 0
-	}
-	batch := 4 * int64(t.Plan.Global) * int64(t.Train.Info().InputLen()+t.Train.Info().Target)
-	return 4*max(256<<20, 2*t.StateBytes()) + 8*batch
+	return cachedBytes(t, nodes) + 2*t.HeldBytes() + checkpoints*t.StateBytes() + journals
 }
 
 // cachedBytes returns the space for the data. A pod stores all of it, except that it needs only its own shards of a

@@ -80,7 +80,7 @@ func (w *watcher) poll(ctx context.Context, l *link) error {
 	}
 	for last := (reply{}); ctx.Err() == nil; notify.Wait(ctx, conn.wake, pollInterval) {
 		r := reply{number: conn.polls.Add(1), after: conn.orders.Load()}
-		request := host.Poll{ID: w.rec.ID, Offset: max(w.offset, 0)}
+		request := host.Poll{ID: w.rec.ID, Offset: max(w.offset, 0), HasFeed: w.feed != nil}
 		if unheeded := last.Absent && r.after != nil && r.after.Stop; r.after != last.after || unheeded {
 			request.Orders = r.after // a stop is not stored until the directory exists
 		}

@@ -149,6 +149,8 @@ type Poll struct {
 	ID     string  // as in Orders
 	Orders *Orders // nil if they are unchanged
 	Offset int64   // byte offset in lines.jsonl from which Report.Lines are wanted
+
+	HasFeed bool `json:",omitempty"` // the client answers pull.Feed
 }
 
 // Report describes a machine.

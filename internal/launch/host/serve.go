@@ -98,8 +98,6 @@ func (s *session) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 		return answerJSON(r, func(p Poll) (any, error) { return s.poll(ctx, p) })
 	case CallSeed:
 		return answerJSON(r, func(seed Seed) (any, error) { return nil, s.seed(ctx, seed) })
-	case callFeed:
-		return answerJSON(r, func(from uint64) (any, error) { return nil, s.receiveFeed(ctx, from) })
 	case CallStatus:
 		return answerJSON(r, func(any) (any, error) { return s.status(ctx) })
 	case CallProbe:

@@ -37,11 +37,6 @@ type session struct {
 	copied   openCheckpoint
 	inMemory atomic.Bool // as in keeperView, when the latest copy began
 
-	feed struct {
-		sync.Mutex // held while blocks are copied from the client
-		mirror     inbox.Mirror
-	}
-
 	mu        sync.Mutex // held by the calls that change the directory
 	abortSeed func()
 	served    string           // the ID of the run that has had the directory; the session does not undo its removal
@@ -52,6 +47,7 @@ type session struct {
 	gaveUp    error            // why no further guard is started; read only while none runs
 	heard     time.Time        // the latest State.Heard, which a full disk does not record
 	heardAt   time.Time        // from when the silence after it counts
+	relay     *inbox.Relay     // nil until a client has offered a feed
 	siblings  []Sibling
 	listedAt  time.Time // when siblings was read
 }
@@ -91,6 +87,11 @@ func (s *session) poll(ctx context.Context, p Poll) (Report, error) {
 		failure = errors.New(lingers)
 	case s.Child != nil && s.ordered:
 		failure = s.startGuard()
+	}
+	if p.HasFeed && r.Active {
+		if err := s.relayFeed(ctx); err != nil { // the node then asks the other nodes
+			r.Stuck = cmp.Or(r.Stuck, "cannot pass the feed to its node: "+err.Error())
+		}
 	}
 	if failure != nil && !r.Active && !r.Phase.Ended() {
 		r.Phase, r.Error = Failed, failure.Error()
@@ -271,8 +272,6 @@ func (s *session) remove(ctx context.Context, r Removal) (gone bool, err error) 
 		}
 	}
 	s.served = r.ID
-	s.feed.Lock()
-	defer s.feed.Unlock()
 	// The orders outlast the data, since a run is listed by its orders.
 	for _, path := range []string{s.Dir.seededMark(), string(s.Dir.run()), s.Dir.pieces(), s.Dir.ordersFile()} {
 		if err := files.RemoveAll(path); err != nil {

@@ -30,7 +30,8 @@ import (
 // The other nodes continue without it.
 //
 // Run restarts the node with a new incarnation if it adopts another run, if that run is gone before the node has its
-// data, if its default name is taken, or if it is expelled for incorrect results. replica.Restarts has the limits.
+// data, if its default name is taken, if it is behind its feed, or if it is expelled for incorrect results.
+// replica.Restarts has the limits.
 func Run(ctx context.Context, cfg Config) (report.Result, error) {
 	if err := step.CheckArithmetic(); err != nil {
 		return report.Result{}, err

@@ -46,7 +46,7 @@ func (s *server) onPart(ctx context.Context, r rpc.PartRequest) ([]byte, error) 
 	case pull.Samples:
 		return s.lend(ctx, name)
 	case pull.Feed:
-		return a.answerFeed(ctx, name, r)
+		return a.answerFeed(ctx, name)
 	case pull.History:
 		return a.cfg.Past.answer(ctx, name, r.Offset)
 	case pull.Checkpoints:

@@ -167,7 +167,7 @@ func (a *agent) start(s *step.State) error {
 		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory, Returned: a.returns > 0,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
 		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
-		OfferEpoch: a.epochOfferer(), Feed: a.openFeed(s), CanResume: a.cfg.canResume, Interrupted: a.cfg.Interrupted,
+		OfferEpoch: a.epochOfferer(), Feed: a.openFeed(), CanResume: a.cfg.canResume, Interrupted: a.cfg.Interrupted,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()
 	a.server.setPong(a.host, a.group) // from now on, the server handles calls

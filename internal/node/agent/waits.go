@@ -22,6 +22,7 @@ var remedies = []struct{ wait, remedy string }{
 	{" (samples ", "restore the access to the data; the run then resumes by itself"},
 	{"epoch_states)", "delete the states that train or launch has named with --events, or resume without that field"},
 	{"writes the feed", "start that program again if it has ended, or stop the run"},
+	{"the feed no longer has", "start a node of this run on the machine of the feed's writer, or on one of its hosts"},
 	{"data: ", "start a node that has the data"},
 	{" has, for at most ", "start that node again with its command. To recompute the steps instead, restart this one with --wait-for-state 0"},
 }

@@ -4,180 +4,241 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
+	"slices"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/dlnode/dlnode/internal/data/batches"
-	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
-	"github.com/dlnode/dlnode/internal/sys/repeat"
 )
 
-// An Inbox gives a node the batches of its store. It reads and verifies one block ahead. It is safe for concurrent use.
+// An Inbox gives a node the heads of all batches, and the parts that it asks for. It reads ahead by the node's latest
+// forecast. It is safe for concurrent use.
+//
+// One goroutine reads heads, and another one parts. So no part is read twice, and a part that the node waits for is
+// behind at most one round of reading ahead.
 type Inbox struct {
-	store  *Store
-	layout *batches.Layout
-	wanted atomic.Uint64 // the batch of the latest call of Batch
-	wake   notify.Signal // for Load
+	*route
+	layout   *batches.Layout
+	programs programs // only loadHeads uses them
+	changed  notify.Broadcast
 
-	lacking atomic.Pointer[uint64] // a batch that Load has not found in the store; nil once Mirror has taken it
-
-	mu      sync.Mutex
-	blocks  []*batches.Block // the one with the wanted batch and the next one, as far as they are loaded
-	failure error            // of the wanted batch
-	loaded  notify.Broadcast
+	mu       sync.Mutex
+	wanted   uint64           // the batch of the latest call of Peek
+	forecast batches.Forecast // from that batch on; zero before the first call
+	queue    []*batches.Batch // from that batch on, as far as the heads have arrived
+	failure  error            // of the batch after the queue
+	demand   *demand          // nil unless the node waits for parts
+	isStuck  bool             // reading ahead has failed since the latest call of Peek
 }
 
-// New returns an inbox whose node needs a batch next. The caller runs Load and Mirror.
-func New(store *Store, layout *batches.Layout, next uint64) *Inbox {
-	in := &Inbox{store: store, layout: layout, wake: notify.NewSignal()}
-	in.wanted.Store(next)
-	return in
+// A demand is a call of Fetch.
+type demand struct {
+	parts []batches.Part
+	err   error
 }
 
-// Server returns the server from which other nodes may copy.
-func (in *Inbox) Server() Server { return Server{in.store, in.layout} }
+// An inbox reads further ahead than its forecast says, until it has so many bytes or batches. What it has read is
+// wasted if the shares of the nodes change.
+const (
+	bytesAhead   = 2 << 20
+	batchesAhead = 256
+)
 
-// Peek is like Batch, but returns nil instead of waiting.
-func (in *Inbox) Peek(number uint64) (*batches.Batch, error) {
+// New returns the inbox of a node. The caller calls Run.
+func New(cfg Config, layout *batches.Layout) *Inbox {
+	return &Inbox{route: newRoute(cfg), layout: layout}
+}
+
+// Run reads the feed until ctx ends.
+func (in *Inbox) Run(ctx context.Context) {
+	defer in.route.close()
+	var running sync.WaitGroup
+	for _, load := range []func(context.Context) bool{in.loadHeads, in.loadParts} {
+		running.Go(func() {
+			for ctx.Err() == nil {
+				if changed := in.changed.Next(); !load(ctx) {
+					notify.Wait(ctx, changed, 0)
+				}
+			}
+		})
+	}
+	running.Wait()
+}
+
+// Peek returns a batch, or nil if its head has not arrived. The batch may lack any part. The node may ask for any
+// batch, but the next one arrives fastest.
+func (in *Inbox) Peek(number uint64, forecast batches.Forecast) (*batches.Batch, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.wanted.Swap(number) != number {
-		in.failure = nil
-	}
-	for len(in.blocks) > 0 && !in.blocks[0].Has(number) {
-		in.blocks[0] = nil
-		in.blocks = in.blocks[1:]
-	}
-	if len(in.blocks) < 2 {
-		in.wake.Send()
-	}
-	if len(in.blocks) == 0 {
-		return nil, in.failure
-	}
-	return in.blocks[0].Batch(number), nil
-}
-
-// Batch waits for a batch until ctx ends. The node may ask for any batch, but the next one arrives fastest.
-func (in *Inbox) Batch(ctx context.Context, number uint64) (*batches.Batch, error) {
-	for ctx.Err() == nil {
-		loaded := in.loaded.Next()
-		if b, err := in.Peek(number); b != nil || err != nil {
-			return b, err
+	if number != in.wanted || forecast != in.forecast {
+		defer in.changed.Send()
+		if skipped := number - in.wanted; number >= in.wanted && skipped <= uint64(len(in.queue)) {
+			in.queue = slices.Delete(in.queue, 0, int(skipped))
+		} else { // after a rollback, or a copy of the state
+			in.queue, in.failure = nil, nil
 		}
-		notify.Wait(ctx, loaded, 0)
+		in.wanted, in.forecast, in.isStuck = number, forecast, false
 	}
-	return nil, context.Cause(ctx)
+	return in.first()
 }
 
-// Load reads blocks into memory until ctx ends.
-func (in *Inbox) Load(ctx context.Context) {
-	for notify.Wait(ctx, in.wake, 0) {
-		for number, isNeeded := in.nextToLoad(); isNeeded && ctx.Err() == nil; number, isNeeded = in.nextToLoad() {
-			block, err := in.load(ctx, number)
-			if errors.Is(err, fs.ErrNotExist) {
-				in.lacking.Store(new(number))
-			} else if !in.accept(number, block, err) {
-				break
+// first returns the wanted batch, if it has arrived. The caller holds the lock.
+func (in *Inbox) first() (*batches.Batch, error) {
+	if len(in.queue) > 0 {
+		return in.queue[0], nil
+	}
+	if in.failure != nil {
+		return nil, fmt.Errorf("batch %d of the feed: %w", in.wanted, in.failure)
+	}
+	return nil, nil
+}
+
+// Await waits until ctx ends for the batch for which Peek has last returned nil.
+func (in *Inbox) Await(ctx context.Context) (b *batches.Batch, err error) {
+	ended := in.await(ctx, func() bool {
+		b, err = in.first()
+		return b != nil || err != nil
+	})
+	return b, errors.Join(ended, err)
+}
+
+// Fetch asks for some parts in place of those of any earlier call. The result waits for them until its context ends.
+func (in *Inbox) Fetch(parts []batches.Part) (await func(context.Context) error) {
+	d := &demand{parts: parts}
+	in.mu.Lock()
+	in.demand = d
+	in.mu.Unlock()
+	in.changed.Send()
+	return func(ctx context.Context) (err error) {
+		ended := in.await(ctx, func() bool {
+			err = d.err
+			return err != nil || len(d.missing()) == 0
+		})
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		if in.demand == d {
+			in.demand = nil
+		}
+		return errors.Join(ended, err)
+	}
+}
+
+// missing returns the parts that are still to be read. d may be nil.
+func (d *demand) missing() []batches.Part {
+	if d == nil || d.err != nil {
+		return nil
+	}
+	return batches.Missing(slices.Clone(d.parts))
+}
+
+// await calls isDone under the lock after each change, until it reports true or ctx ends.
+func (in *Inbox) await(ctx context.Context, isDone func() bool) error {
+	for ctx.Err() == nil {
+		changed := in.changed.Next()
+		in.mu.Lock()
+		done := isDone()
+		in.mu.Unlock()
+		if done {
+			return nil
+		}
+		notify.Wait(ctx, changed, 0)
+	}
+	return context.Cause(ctx)
+}
+
+// loadHeads extends the queue, and reports whether it has had to.
+func (in *Inbox) loadHeads(ctx context.Context) bool {
+	number, isNeeded := in.nextHead()
+	if !isNeeded {
+		return false
+	}
+	var heads []*batches.Batch
+	err := in.try(ctx, func(from origin) (err error) {
+		heads, err = in.readHeads(ctx, from, number)
+		return err
+	})
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if number == in.wanted+uint64(len(in.queue)) && (heads != nil || err != nil) {
+		in.queue, in.failure = append(in.queue, heads...), err
+		in.changed.Send()
+	}
+	return true
+}
+
+// nextHead returns the batch after the queue, and whether to read its head now.
+func (in *Inbox) nextHead() (number uint64, isNeeded bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	var size int64
+	for _, b := range in.queue {
+		size += b.HeadBytes()
+	}
+	isShort := len(in.queue) <= in.forecast.Ahead || len(in.queue) < batchesAhead && size < bytesAhead
+	return in.wanted + uint64(len(in.queue)), isShort && in.failure == nil && in.forecast != batches.Forecast{}
+}
+
+// readHeads returns some consecutive batches from a number on, or none if the writer has not got there. It ends before
+// an invalid block, unless that is the first.
+func (in *Inbox) readHeads(ctx context.Context, from origin, number uint64) (heads []*batches.Batch, err error) {
+	outlines, err := from.outlines(ctx, number)
+	for _, o := range outlines {
+		var block *batches.Block
+		if block, err = in.programs.decode(ctx, from, o, in.layout); err == nil && !block.Has(number) {
+			err = fmt.Errorf("got %s for batch %d", o.Path, number)
+		}
+		if err != nil {
+			break
+		}
+		for ; number < block.End; number++ {
+			heads = append(heads, block.Batch(number))
+		}
+	}
+	if heads != nil {
+		return heads, nil
+	}
+	return nil, err
+}
+
+// loadParts reads the parts that the node waits for, or else the next ones of its forecast. It reports whether any were
+// missing. A failure counts only once the node asks for the part.
+func (in *Inbox) loadParts(ctx context.Context) bool {
+	in.mu.Lock()
+	d := in.demand
+	parts := d.missing()
+	if len(parts) == 0 {
+		d, parts = nil, in.partsAhead()
+	}
+	in.mu.Unlock()
+	if len(parts) == 0 {
+		return false
+	}
+	err := in.try(ctx, func(from origin) error { return fill(ctx, from, batches.Missing(slices.Clone(parts))) })
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if d != nil {
+		d.err = err
+	}
+	in.isStuck = in.isStuck || err != nil
+	in.changed.Send()
+	return true
+}
+
+// partsAhead returns the next round of missing parts of the forecast. The caller holds the lock.
+func (in *Inbox) partsAhead() (round []batches.Part) {
+	var ahead, missing int64 // bytes
+	f := in.forecast
+	for i, b := range in.queue {
+		if in.isStuck || missing >= bytesAhead || i > f.Ahead && ahead >= bytesAhead {
+			break
+		}
+		for _, p := range f.Parts(b) {
+			size := p.Bytes()
+			if ahead += size; !p.HasArrived() {
+				round, missing = append(round, p), missing+size
 			}
 		}
+		f = f.After(b)
 	}
-}
-
-// nextToLoad returns the first batch that is not in memory, unless enough blocks are.
-func (in *Inbox) nextToLoad() (number uint64, isNeeded bool) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if len(in.blocks) == 0 {
-		return in.wanted.Load(), in.failure == nil
-	}
-	return in.blocks[0].End, len(in.blocks) == 1
-}
-
-// load waits only for a moment, since the node may want another batch by then.
-func (in *Inbox) load(ctx context.Context, number uint64) (*batches.Block, error) {
-	ctx, cancel := context.WithTimeout(ctx, longestAwait)
-	defer cancel()
-	e, err := in.store.await(ctx, number)
-	if err != nil {
-		return nil, err
-	}
-	return in.store.read(e, in.layout)
-}
-
-// accept records the result of loading the block of a batch, and reports whether to continue. An error counts only
-// once the node wants that batch.
-func (in *Inbox) accept(number uint64, block *batches.Block, err error) bool {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	defer in.loaded.Send()
-	wanted := in.wanted.Load()
-	switch {
-	case err != nil && number == wanted:
-		in.failure = fmt.Errorf("batch %d of the feed: %w", number, err)
-		// A stand-in is deleted, so that the node's next process asks for the block again.
-		// The writer's block must stay, or that process would wait for it forever.
-		if fault, ok := errors.AsType[*faultError](err); ok && in.store.hasCopies() {
-			in.failure = errors.Join(in.failure, files.IgnoreMissing(files.Remove(fault.path)))
-		}
-	case err != nil:
-	case len(in.blocks) == 0 && block.Has(wanted), len(in.blocks) == 1 && block.Has(in.blocks[0].End):
-		in.blocks = append(in.blocks, block)
-	}
-	return err == nil
-}
-
-// Mirror copies blocks from other nodes until ctx ends. sources returns those nodes, beginning with the one that
-// precedes this node in a ring. Waiting for that one first makes each node upload a block about once.
-func (in *Inbox) Mirror(ctx context.Context, sources func() []Source, log *slog.Logger) {
-	log, flush := repeat.Logger(log)
-	defer flush()
-	m := Mirror{Store: in.store}
-	var next, lastWanted uint64
-	var failingSince time.Time
-	for ctx.Err() == nil {
-		if wanted := in.wanted.Load(); wanted != lastWanted {
-			if wanted < lastWanted || wanted > next { // after a rollback, or a copy of the state
-				next = wanted
-			}
-			lastWanted = wanted
-		}
-		if lacking := in.lacking.Swap(nil); lacking != nil { // its copy may have been deleted
-			next = *lacking
-		}
-		if why := in.store.rejected.Swap(nil); why != nil {
-			log.Warn("a copy of a block of the feed is corrupt, and was deleted", "error", *why)
-		}
-		began, before := time.Now(), next
-		var err error
-		if next, err = m.copyFromAny(ctx, sources(), next); next != before || err == nil {
-			failingSince = time.Time{}
-		} else if failingSince.IsZero() {
-			failingSince = began
-		} else if time.Since(failingSince) > warnAfter && ctx.Err() == nil {
-			log.Warn("cannot copy the feed from other nodes; the copy is retried", "error", err)
-		}
-		if pause := longestAwait/2 - time.Since(began); next == before && pause > 0 {
-			notify.Wait(ctx, nil, pause)
-		}
-	}
-}
-
-// warnAfter is longer than gossip takes to drop a node that has died.
-const warnAfter = 30 * time.Second
-
-// copyFromAny is CopyNext for the first source that has the block.
-func (m *Mirror) copyFromAny(ctx context.Context, sources []Source, number uint64) (next uint64, failures error) {
-	ask := askAwait
-	for _, from := range sources {
-		next, err := m.copyNext(ctx, from, ask, number)
-		if next != number {
-			return next, err
-		}
-		ask, failures = askFind, errors.Join(failures, err)
-	}
-	return number, failures
+	return round
 }

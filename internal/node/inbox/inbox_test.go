@@ -3,158 +3,330 @@ package inbox
 import (
 	"context"
 	"errors"
-	"io/fs"
+	"fmt"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
 var (
-	feed   = testjobs.Fed{Training: true, Epochs: 20}.Batches()
 	layout = &batches.Layout{Inputs: []batches.Input{{Width: 5, Divisor: 1}}, Target: 1, MostSamples: 20}
+	whole  = batches.Forecast{Hi: 1, Units: 1, Ahead: 6}
 )
 
-func write(t *testing.T, s *Store, first, end, keepFrom int) {
+func must(t *testing.T, err error) {
 	t.Helper()
-	err := os.MkdirAll(s.dir, 0o700)
-	if err == nil {
-		err = files.Replace(s.path(uint64(first)), testjobs.Block(feed, first, end, keepFrom))
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func serve(s *Store) Server { return Server{s, layout} }
+// A writer has the directory of a feed.
+type writer struct {
+	*Store
+	checkpoints string
+}
+
+func newWriter(t *testing.T) writer {
+	dir := t.TempDir()
+	w := writer{NewStore(dir), dir}
+	must(t, os.MkdirAll(w.dir, 0o700))
+	return w
+}
+
+func (w writer) write(t *testing.T, first int, block []byte) {
+	t.Helper()
+	must(t, files.Replace(w.path(uint64(first)), block))
+}
+
+const (
+	photos       = 8 // in a batch
+	photoValues  = 1 << 14
+	photoBatches = 12
+	photoStep    = "the step of all batches"
+)
+
+// writePhotos writes a block for each batch. A part has two photos, whose values have 256 levels.
+func writePhotos(t *testing.T) (writer, program.Tensor) {
+	w, x := newWriter(t), program.NewTensor(program.Float32.Of(photos, photoValues))
+	for i := range x.Len() {
+		program.Elements[float32](x)[i] = float32((i*7+i/photoValues)%256) / 255
+	}
+	must(t, os.WriteFile(w.programPath(batches.HashOfProgram(photoStep)), []byte(photoStep), 0o600))
+	var hash batches.Hash
+	for number := range uint64(photoBatches) {
+		label := batches.Label{Samples: photos, Program: photoStep}
+		if number == 5 {
+			label.Flags = batches.IsLast
+		}
+		var batch []byte
+		batch, hash = batches.EncodeTensors(hash, label, 2, x)
+		header := batches.Header{First: number, End: number + 1, HasTensors: true}
+		w.write(t, int(number), append(header.Encode(), batch...))
+	}
+	return w, x
+}
 
 // open returns a running inbox.
-func open(t *testing.T, s *Store, sources ...Source) *Inbox {
-	in := New(s, layout, 0)
+func open(t *testing.T, checkpoints string, peers ...Source) *Inbox {
+	cfg := Config{Checkpoints: checkpoints, Peers: func() []Source { return peers }, Log: slog.New(slog.DiscardHandler)}
+	in := New(cfg, layout)
 	var running sync.WaitGroup
-	running.Go(func() { in.Load(t.Context()) })
-	running.Go(func() { in.Mirror(t.Context(), func() []Source { return sources }, slog.New(slog.DiscardHandler)) })
+	running.Go(func() { in.Run(t.Context()) })
 	t.Cleanup(running.Wait)
 	return in
 }
 
-func mustGet(t *testing.T, in *Inbox, numbers ...uint64) {
-	t.Helper()
-	for _, number := range numbers {
-		b, err := in.Batch(t.Context(), number)
-		if err != nil || b.Number != number || !slices.Equal(b.Hash[:], feed[number][32:64]) {
-			t.Fatalf("batch %d: got %+v, %v", number, b, err)
-		}
-	}
+// openHost returns the inbox of a node with a relay to a client.
+func openHost(t *testing.T, client Source, peers ...Source) *Inbox {
+	relay, err := NewRelay(t.Context(), client)
+	must(t, err)
+	checkpoints := t.TempDir()
+	must(t, relay.Offer(checkpoints))
+	return open(t, checkpoints, peers...)
 }
 
-func TestANodeGetsAnyBatchOnceItIsWritten(t *testing.T) {
+// get returns a batch with the parts of a forecast.
+func get(ctx context.Context, in *Inbox, number uint64, f batches.Forecast) (*batches.Batch, error) {
+	b, err := in.Peek(number, f)
+	if b == nil {
+		b, err = in.Await(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return b, in.Fetch(f.Parts(b))(ctx)
+}
+
+func TestANodeGetsAnyBatchOfVersion1OnceItIsWritten(t *testing.T) {
 	t.Parallel()
-	s := NewStore(t.TempDir())
-	in := open(t, s)
-	if b, err := in.Peek(0); b != nil || err != nil {
+	feed, w := testjobs.Fed{Training: true, Epochs: 20}.Batches(), newWriter(t)
+	nodes := []*Inbox{open(t, w.checkpoints), openHost(t, w.Answer)}
+	mustGet := func(numbers ...uint64) {
+		t.Helper()
+		for _, in := range nodes {
+			for _, number := range numbers {
+				b, err := get(t.Context(), in, number, whole)
+				if err != nil || b.Number != number || !slices.Equal(b.Hash[:], feed[number][32:64]) {
+					t.Fatalf("batch %d: got %+v, %v", number, b, err)
+				}
+			}
+		}
+	}
+	if b, err := nodes[0].Peek(0, whole); b != nil || err != nil {
 		t.Fatalf("an empty feed gives %v, %v", b, err)
 	}
-	write(t, s, 0, 3, 0)
-	write(t, s, 3, 4, 0)
-	mustGet(t, in, 0, 1, 2, 3)
-	write(t, s, 4, 9, 0)
-	write(t, s, 9, 12, 0)
-	mustGet(t, in, 4, 10, 1, 2, 3, 8) // after a copy of the state, and after a rollback
+	w.write(t, 0, testjobs.Block(feed, 0, 3))
+	w.write(t, 3, testjobs.Block(feed, 3, 4))
+	mustGet(0, 1, 2, 3)
+	w.write(t, 4, testjobs.Block(feed, 4, 9))
+	w.write(t, 9, testjobs.Block(feed, 9, 12))
+	mustGet(4, 10, 1, 2, 3, 8) // after a copy of the state, and after a rollback
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := in.Batch(ctx, 12); !errors.Is(err, context.Canceled) {
+	if _, err := get(ctx, nodes[0], 12, whole); !errors.Is(err, context.Canceled) {
 		t.Errorf("a canceled wait ends with %v", err)
 	}
 }
 
-func TestEachBlockLeavesTheWriterOnceAndMirrorsDeleteWhatItHasDeleted(t *testing.T) {
+func TestEachHostReceivesOnlyItsShardInAByteForEachValue(t *testing.T) {
 	t.Parallel()
-	writer, receiver, other := NewStore(t.TempDir()), NewStore(t.TempDir()), NewStore(t.TempDir())
-	var sent atomic.Int32
-	client := func(ctx context.Context, name string, offset int64, length int) ([]byte, error) {
-		if strings.HasPrefix(name, askBlock) {
-			sent.Add(1)
-		}
-		return serve(writer).AnswerDurably(ctx, name, offset, length)
-	}
-	dead := func(context.Context, string, int64, int) ([]byte, error) { return nil, errors.New("refused") }
-	in, mirror := open(t, other, dead, serve(receiver).Answer), Mirror{Store: receiver}
-	for first := 0; first < 12; first += 3 {
-		write(t, writer, first, first+3, max(0, first-3))
-		next, err := mirror.CopyNext(t.Context(), client, uint64(max(0, first-3)))
-		if err != nil || int(next) != first+3 {
-			t.Fatalf("the copy of block %d continues with %d: %v", first, next, err)
-		}
-		mustGet(t, in, uint64(first), uint64(first+2))
-	}
-	if kept, err := receiver.list(); sent.Load() != 4 || !slices.Equal(kept, []uint64{6, 9}) {
-		t.Errorf("the writer has sent %d blocks, and the receiver keeps %v: %v", sent.Load(), kept, err)
-	}
-	if _, err := other.Batch(2, layout); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the other node still has batch 2: %v", err)
-	}
-}
-
-func TestACorruptBlockIsAnErrorOnceItIsNeededAndOnlyACopyIsDeleted(t *testing.T) {
-	t.Parallel()
-	writer, m := NewStore(t.TempDir()), Mirror{Store: NewStore(t.TempDir())}
-	write(t, writer, 0, 2, 0)
-	block := testjobs.Block(feed, 2, 4, 0)
-	block[len(block)-1] ^= 1
-	if err := os.WriteFile(writer.path(2), block, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, first := range []uint64{0, 2} {
-		if _, err := m.CopyNext(t.Context(), serve(writer).Answer, first); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if _, err := m.Store.Batch(2, layout); !errors.Is(err, fs.ErrNotExist) {
-		t.Fatalf("a corrupt copy gives the error %v", err)
-	}
-	if _, err := m.CopyNext(t.Context(), serve(writer).Answer, 2); err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range []*Store{writer, m.Store} {
-		in := open(t, s)
-		mustGet(t, in, 0, 1)
-		_, err := in.Batch(t.Context(), 2)
-		if err == nil || !strings.Contains(err.Error(), "batch 3: it does not match") {
-			t.Errorf("got the error %v", err)
-		}
-	}
-	if files.Exists(m.Store.path(2)) {
-		t.Error("the corrupt copy would keep the next process from copying it again")
-	}
-	if !files.Exists(writer.path(2)) {
-		t.Error("the next process would wait forever for the writer's block")
-	}
-}
-
-func TestAMirrorRejectsFalseAnswers(t *testing.T) {
-	t.Parallel()
-	for want, answer := range map[string]string{
-		"is invalid":                   `{"First": 4, "End": 9, "Bytes": 40}`,
-		"differs from its description": `{"First": 0, "End": 9, "Bytes": 40}`,
-		"has room for":                 `{"First": 0, "End": 9, "Bytes": 4000000000000000}`,
+	w, x := writePhotos(t)
+	for name, c := range map[string]struct {
+		forecast batches.Forecast
+		photos   int64 // of the whole feed
+	}{
+		"parts of batches": {batches.Forecast{Lo: 1, Hi: 2, Units: 4, UnitSamples: 2}, 2 * photoBatches},
+		"whole batches":    {batches.Forecast{Lo: 2, Hi: 3, Units: 4}, 2 * photos}, // those with the numbers 2 and 8
 	} {
-		m := Mirror{Store: NewStore(t.TempDir())}
-		source := func(context.Context, string, int64, int) ([]byte, error) { return []byte(answer), nil }
-		_, err := m.CopyNext(t.Context(), source, 0)
-		if kept, _ := m.Store.list(); err == nil || !strings.Contains(err.Error(), want) || kept != nil {
-			t.Errorf("%s: got the error %v and the blocks %v, want %q", answer, err, kept, want)
+		var received, programs atomic.Int64
+		in := openHost(t, func(ctx context.Context, request string) ([]byte, error) {
+			answer, err := w.Answer(ctx, request)
+			if strings.HasPrefix(request, askValues) {
+				received.Add(int64(len(answer)))
+			} else if strings.HasPrefix(request, askProgram) {
+				programs.Add(1)
+			}
+			return answer, err
+		})
+		var b *batches.Batch
+		for number, f := uint64(0), c.forecast; number < photoBatches; number, f = number+1, f.After(b) {
+			var err error
+			b, err = get(t.Context(), in, number, f)
+			must(t, err)
+		}
+		got := float64(received.Load()) / float64(c.photos*photoValues)
+		if got < 1 || got > 1.05 || programs.Load() != 1 {
+			t.Errorf("%s: it has received %.2f bytes per value, and its program %d times", name, got, programs.Load())
+		}
+
+		must(t, in.Fetch(b.Parts(0, photos))(t.Context())) // as for a spot check
+		values := make([]byte, len(x.Data))
+		if b.CopyValues(values, 0, 0); !slices.Equal(values, x.Data) || b.Program != photoStep {
+			t.Errorf("%s: the values or the program %q have changed", name, b.Program)
 		}
 	}
-	if _, err := serve(NewStore(t.TempDir())).Answer(t.Context(), askBlock+"../ledger.bin", 0, 8); err == nil {
-		t.Error("a request for another file was answered")
+}
+
+func TestPartsArriveBeforeTheNodeAsksForThem(t *testing.T) {
+	t.Parallel()
+	w, _ := writePhotos(t)
+	in := openHost(t, w.Answer)
+	_, err := get(t.Context(), in, 0, whole)
+	must(t, err)
+	must(t, in.await(t.Context(), func() bool {
+		return len(in.queue) > whole.Ahead && len(batches.Missing(whole.Parts(in.queue[whole.Ahead]))) == 0
+	}))
+}
+
+func TestANodeWithoutItsClientAsksTheOthers(t *testing.T) {
+	t.Parallel()
+	w, _ := writePhotos(t)
+	lost := func(context.Context, string) ([]byte, error) { return nil, errors.New("the connection is lost") }
+	joined := open(t, t.TempDir())
+	for _, peer := range []*Inbox{openHost(t, w.Answer), open(t, w.checkpoints)} {
+		_, err := get(t.Context(), openHost(t, lost, lost, joined.Answer, peer.Answer), 3, whole)
+		must(t, err)
+	}
+}
+
+func TestTheCopiesOfAnEarlierReleaseAreIgnored(t *testing.T) {
+	t.Parallel()
+	w, _ := writePhotos(t)
+	old := newWriter(t)
+	old.write(t, 0, []byte("corrupt"))
+	must(t, os.WriteFile(filepath.Join(old.dir, "mirrored"), nil, 0o600))
+	_, err := get(t.Context(), open(t, old.checkpoints, w.Answer), 0, whole)
+	must(t, err)
+}
+
+func TestACorruptCopyIsCopiedAgain(t *testing.T) {
+	t.Parallel()
+	w, _ := writePhotos(t)
+	for _, kind := range []string{askOutlines, askValues, askProgram} {
+		var copies atomic.Int32
+		in := openHost(t, func(ctx context.Context, request string) ([]byte, error) {
+			answer, err := w.Answer(ctx, request)
+			if strings.HasPrefix(request, kind) && copies.Add(1) == 1 {
+				answer[len(answer)-10] ^= 1
+			}
+			return answer, err
+		})
+		if _, err := get(t.Context(), in, photoBatches-1, whole); err != nil || copies.Load() < 2 {
+			t.Errorf("%s: got the error %v after %d copies", kind, err, copies.Load())
+		}
+	}
+}
+
+func TestACorruptFeedGivesAnErrorOnEachMachineOnceItIsNeeded(t *testing.T) {
+	t.Parallel()
+	truncate := func(size int64) func(string) error { return func(path string) error { return os.Truncate(path, size) } }
+	edit := func(change func([]byte) []byte) func(string) error {
+		return func(path string) error {
+			data, err := os.ReadFile(path)
+			return errors.Join(err, os.WriteFile(path, change(data), 0o600))
+		}
+	}
+	const block = "000000000002.block"
+	step := fmt.Sprintf("%x.program", batches.HashOfProgram(photoStep))
+	for _, c := range []struct {
+		file   string
+		change func(path string) error
+		want   string
+	}{
+		{step, os.Remove, "is missing"},
+		{step, truncate(7), "does not match its hash"},
+		{block, edit(func(data []byte) []byte { return append(data, 0xff) }), "follow its last batch"},
+		{block, edit(func(data []byte) []byte { return append(data[:len(data)-1], 0xff) }), "batch 2 is invalid"},
+		{block, truncate(1000), block + " is invalid: batch 2: it is truncated"},
+		{block, truncate(0), "it is not a block"},
+	} {
+		w, _ := writePhotos(t)
+		must(t, c.change(filepath.Join(w.dir, c.file)))
+		host := openHost(t, w.Answer)
+		for _, in := range []*Inbox{open(t, w.checkpoints), host, open(t, t.TempDir(), host.Answer)} {
+			if _, err := get(t.Context(), in, 1, whole); c.file == block && err != nil {
+				t.Errorf("an intact batch gives the error %v", err)
+			}
+			if _, err := get(t.Context(), in, 2, whole); err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got the error %v, want %q", err, c.want)
+			}
+		}
+	}
+}
+
+func TestANodeLearnsThatTheWriterHasDeletedABatch(t *testing.T) {
+	t.Parallel()
+	w, _ := writePhotos(t)
+	in := openHost(t, w.Answer)
+	b, err := get(t.Context(), in, 1, batches.Forecast{Units: 1})
+	must(t, errors.Join(err, os.Remove(w.path(0)), os.Remove(w.path(1))))
+	if err := in.Fetch(b.Parts(0, 1))(t.Context()); !errors.Is(err, batches.ErrDeleted) {
+		t.Errorf("its parts give the error %v", err)
+	}
+	if _, err := get(t.Context(), in, 0, whole); !errors.Is(err, batches.ErrDeleted) {
+		t.Errorf("its head gives the error %v", err)
+	}
+}
+
+func TestLongPiecesAreSplitOverRequests(t *testing.T) {
+	t.Parallel()
+	w, block := newWriter(t), make([]byte, 2*mostValueBytes+1001)
+	for i := range block {
+		block[i] = byte(i / 1000)
+	}
+	w.write(t, 0, block)
+	got := make([]byte, len(block))
+	pieces := []piece{{0, 1000, got[1000:]}, {0, 0, nil}}
+	for i := range 1000 {
+		pieces = append(pieces, piece{0, int64(i), got[i : i+1]})
+	}
+	if err := Source(w.Answer).values(t.Context(), pieces); err != nil || !slices.Equal(got, block) {
+		t.Errorf("the block has changed: %v", err)
+	}
+}
+
+func TestInvalidRequestsAreRejected(t *testing.T) {
+	t.Parallel()
+	w, _ := writePhotos(t)
+	for _, request := range []string{
+		"ledger.bin", askOutlines + "../1", askProgram + "../ledger.bin",
+		askValues + "0-0-4000000000", askValues + "0--1-4",
+	} {
+		if _, err := w.Answer(t.Context(), request); err == nil {
+			t.Errorf("%s was answered", request)
+		}
+	}
+}
+
+func TestARelayAndItsNodeRejectThoseWhoHaveNotReadItsFile(t *testing.T) {
+	t.Parallel()
+	relay, err := NewRelay(t.Context(), func(context.Context, string) ([]byte, error) { return []byte("data"), nil })
+	must(t, err)
+	answer := httptest.NewRecorder()
+	if relay.handler(nil)(answer, httptest.NewRequest(http.MethodGet, "/", nil)); answer.Code != http.StatusForbidden {
+		t.Errorf("a request without a token gets the status %d", answer.Code)
+	}
+
+	checkpoints, ended := t.TempDir(), *relay
+	ended.RelayToken = "that of a relay that had this port"
+	must(t, ended.Offer(checkpoints))
+	node := newRelayClient(checkpoints)
+	defer node.client.CloseIdleConnections()
+	if data, err := node.ask(t.Context(), ""); err == nil {
+		t.Errorf("the node has accepted %q", data)
 	}
 }

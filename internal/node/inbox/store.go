@@ -1,10 +1,12 @@
 // Package inbox delivers the batches of a feed to a node. It is the counterpart of package outbox.
 //
-//	the writer ─► its Store ─► the Store of one host ─► the Stores of the others ─► each node's Inbox
+//	                     ┌─► the Inbox of a node on the writer's machine
+//	the writer ─► Store ─┤
+//	                     └─► the client ─► the Relay of a host ─► its node's Inbox ─► a node without a relay
 //
-// The nodes on the writer's machine read its Store. Every other Store mirrors that one: it copies blocks from any Store
-// that has them, and deletes those that the writer has deleted. So a block crosses the writer's link once, unless the
-// only host that has it is lost.
+// Only the writer's machine stores the feed. Each node asks for the heads of all batches, and for the parts that it
+// computes. It verifies them, and keeps them in memory until they are consumed. So nothing is lost with a node: whoever
+// takes over its work asks for these parts too.
 package inbox
 
 import (
@@ -15,25 +17,31 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
 
-// A Store is a directory of blocks, each named by its first batch. Other processes may add and delete blocks. It is
-// safe for concurrent use.
+// A Store is the writer's directory of blocks, each named by its first batch. The writer adds and deletes blocks at any
+// time. It is safe for concurrent use.
 type Store struct {
-	dir   string
-	end   atomic.Uint64    // of the latest block that was found, where the next one is certain to begin
-	added notify.Broadcast // by this process
+	dir string
+	end atomic.Uint64 // of the latest block that was found, where the next one is certain to begin
 
-	rejected atomic.Pointer[string] // why the latest copy was deleted; nil once that is logged
+	packings sync.Pool // of *packing
+	durable  struct {
+		sync.Mutex
+		from, end uint64 // the blocks of these batches are synced
+	}
 }
 
 // NewStore returns the store that belongs to a directory of checkpoints. It writes nothing.
@@ -44,11 +52,6 @@ const blockSuffix = ".block"
 func (s *Store) path(first uint64) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%012d%s", first, blockSuffix))
 }
-
-// copiesMark is the empty file by which a Mirror tells other processes that the store is not the writer's.
-func (s *Store) copiesMark() string { return filepath.Join(s.dir, "mirrored") }
-
-func (s *Store) hasCopies() bool { return files.Exists(s.copiesMark()) }
 
 // list returns the first batch of each block, in ascending order.
 func (s *Store) list() (firsts []uint64, err error) {
@@ -62,142 +65,152 @@ func (s *Store) list() (firsts []uint64, err error) {
 	return firsts, files.IgnoreMissing(err)
 }
 
-// An entry describes a block without its batches.
-type entry struct {
-	batches.Header
-	Bytes int64
-	Fault string `json:",omitempty"` // the text of a faultError, if a Server has found one
+// An outline is a result of batches.ReadOutline, which may be corrupt.
+type outline struct {
+	First uint64 // by the name of its block
+	Path  string // of that block, for messages
+	Data  []byte
 }
 
-// stat describes the block that begins with a batch.
-func (s *Store) stat(first uint64) (entry, error) {
-	start, size, err := readStart(s.path(first))
-	if err != nil {
-		return entry{}, err
-	}
-	header, err := batches.DecodeHeader(start)
-	if err == nil && header.First != first {
-		err = fmt.Errorf("it begins with batch %d", header.First)
-	}
-	if err != nil {
-		return entry{}, s.reject(first, err)
-	}
-	if header.End > s.end.Load() { // a lost race costs only a listing
-		s.end.Store(header.End)
-	}
-	return entry{Header: header, Bytes: size}, nil
+// end returns the batch that follows the block. It reports false if the header is corrupt.
+func (o outline) end() (number uint64, isKnown bool) {
+	header, err := batches.DecodeHeader(o.Data)
+	return header.End, err == nil && header.First == o.First
 }
 
-// readStart returns the bytes in which a block has its header, and the size of the block.
-func readStart(path string) (start []byte, size int64, err error) {
-	f, err := files.OpenStored(path)
+// readOutline reads the block that begins with a batch.
+func (s *Store) readOutline(first uint64) (outline, error) {
+	o := outline{First: first, Path: s.path(first)}
+	f, err := files.OpenStored(o.Path)
 	if err != nil {
-		return nil, 0, err
+		return o, err
 	}
 	defer f.Close() // only read from
 	info, err := f.Stat()
 	if err != nil {
-		return nil, 0, err
+		return o, err
 	}
-	start, err = io.ReadAll(io.LimitReader(f, int64(batches.HeaderBytes)))
-	return start, info.Size(), err
+	o.Data, err = batches.ReadOutline(io.NewSectionReader(f, 0, info.Size()))
+	if end, isKnown := o.end(); isKnown && end > s.end.Load() { // a lost race costs only a listing
+		s.end.Store(end)
+	}
+	return o, err
 }
 
-// find describes the block that has a batch. The error wraps fs.ErrNotExist if there is none.
-func (s *Store) find(number uint64) (entry, error) {
-	e, missing := s.stat(number)
+// find reads the block that has a batch. The error wraps fs.ErrNotExist if there is none.
+func (s *Store) find(number uint64) (outline, error) {
+	o, missing := s.readOutline(number)
 	if !errors.Is(missing, fs.ErrNotExist) || number == s.end.Load() {
-		return e, missing
+		return o, missing
 	}
 	firsts, err := s.list()
 	if err != nil {
-		return entry{}, err
+		return o, err
 	}
-	for i := len(firsts) - 1; i >= 0; i-- {
-		if firsts[i] > number {
-			continue
+	if after, _ := slices.BinarySearch(firsts, number+1); after > 0 {
+		o, err := s.readOutline(firsts[after-1])
+		if end, isKnown := o.end(); err != nil || !isKnown || number < end {
+			return o, err
 		}
-		if e, err = s.stat(firsts[i]); err != nil || e.Has(number) {
-			return e, err
-		}
-		break
 	}
-	return entry{}, missing
+	return o, missing
 }
 
-// await is like find, but waits for the block until ctx ends. Its polling adds about a tenth to a short wait.
-func (s *Store) await(ctx context.Context, number uint64) (entry, error) {
-	const shortest, longest = 200 * time.Microsecond, 50 * time.Millisecond
+// longestAwait is how long a request waits for a block. The node may want another one by then.
+const longestAwait = 100 * time.Millisecond
+
+// await is like find, but waits a moment for the block. Its polling adds about a tenth to a wait.
+func (s *Store) await(ctx context.Context, number uint64) (outline, error) {
+	const shortestPause = 200 * time.Microsecond
 	for began := time.Now(); ; {
-		added := s.added.Next()
-		e, err := s.find(number)
-		pause := min(shortest+time.Since(began)/10, longest)
-		if !errors.Is(err, fs.ErrNotExist) || !notify.Wait(ctx, added, pause) {
-			return e, err
+		o, err := s.find(number)
+		waited := time.Since(began)
+		if !errors.Is(err, fs.ErrNotExist) || waited > longestAwait || !notify.Wait(ctx, nil, shortestPause+waited/10) {
+			return o, err
 		}
 	}
 }
 
-// firstMissing returns the first batch from number on that the store lacks.
-func (s *Store) firstMissing(number uint64) (uint64, error) {
-	for {
-		e, err := s.find(number)
-		if err != nil {
-			return number, files.IgnoreMissing(err)
+// An answer with outlines ends after so many blocks, or so many bytes.
+const (
+	mostOutlines     = 64
+	mostOutlineBytes = 1 << 20
+)
+
+func (s *Store) outlines(ctx context.Context, number uint64) (all []outline, err error) {
+	o, err := s.await(ctx, number)
+	if errors.Is(err, fs.ErrNotExist) {
+		firsts, err := s.list()
+		if len(firsts) > 0 && firsts[0] > number {
+			return nil, batches.ErrDeleted
 		}
-		number = e.End
+		return nil, err
 	}
+	for size := 0; err == nil; {
+		all, size = append(all, o), size+len(o.Data)
+		next, isKnown := o.end()
+		if !isKnown || len(all) == mostOutlines || size >= mostOutlineBytes {
+			break
+		}
+		o, err = s.readOutline(next)
+	}
+	return all, files.IgnoreMissing(err)
 }
 
-// Oldest returns the first batch of the oldest block. It reports false if the store is empty.
-func (s *Store) Oldest() (number uint64, exists bool, err error) {
-	firsts, err := s.list()
-	if len(firsts) == 0 {
-		return 0, false, err
+func (s *Store) values(_ context.Context, pieces []piece) error {
+	for len(pieces) > 0 {
+		n := slices.IndexFunc(pieces, func(p piece) bool { return p.block != pieces[0].block })
+		if n < 0 {
+			n = len(pieces)
+		}
+		if err := s.readPieces(pieces[:n]); errors.Is(err, fs.ErrNotExist) {
+			return batches.ErrDeleted
+		} else if err != nil {
+			return err
+		}
+		pieces = pieces[n:]
 	}
-	return firsts[0], true, err
+	return nil
 }
 
-// release deletes the blocks that begin before a batch, and the unfinished copies of killed processes.
-func (s *Store) release(keepFrom uint64) error {
-	firsts, err := s.list()
-	for i := 0; err == nil && i < len(firsts) && firsts[i] < keepFrom; i++ {
-		err = files.IgnoreMissing(files.Remove(s.path(firsts[i])))
+// readPieces reads pieces of one block.
+func (s *Store) readPieces(pieces []piece) error {
+	f, err := files.OpenStored(s.path(pieces[0].block))
+	if err != nil {
+		return err
 	}
-	return errors.Join(err, files.IgnoreMissing(files.SweepDir(s.dir)))
+	defer f.Close() // only read from
+	for _, p := range pieces {
+		if _, err := f.ReadAt(p.data, p.offset); err != nil && !errors.Is(err, io.EOF) { // its hash shows a truncation
+			return err
+		}
+	}
+	return nil
 }
 
-// read returns a block, once it is verified.
-func (s *Store) read(e entry, layout *batches.Layout) (*batches.Block, error) {
-	data, err := files.ReadStored(s.path(e.First), e.Bytes)
+func (s *Store) programPath(name batches.Hash) string {
+	return filepath.Join(s.dir, fmt.Sprintf("%x.program", name))
+}
+
+func (s *Store) program(_ context.Context, name batches.Hash) ([]byte, error) {
+	text, err := files.ReadStored(s.programPath(name), program.MaxFileBytes)
+	return text, files.IgnoreMissing(err)
+}
+
+// Batch returns a batch with all its parts, without waiting for it. The error wraps fs.ErrNotExist if the store lacks
+// it.
+func (s *Store) Batch(ctx context.Context, number uint64, layout *batches.Layout) (*batches.Batch, error) {
+	o, err := s.find(number)
 	if err != nil {
 		return nil, err
 	}
-	if fault, isStandIn := decodeStandIn(data); isStandIn {
-		return nil, &faultError{s.path(e.First), fault}
-	}
-	block, err := batches.Decode(data, layout)
-	if err == nil && block.Header != e.Header {
-		err = errors.New("it has changed while it was read")
-	}
-	if err == nil {
-		err = block.SetPrograms(s.readProgram)
-	}
-	if err != nil {
-		return nil, s.reject(e.First, err)
-	}
-	return block, nil
-}
-
-// Batch returns a batch without waiting for it. The error wraps fs.ErrNotExist if the store lacks it.
-func (s *Store) Batch(number uint64, layout *batches.Layout) (*batches.Batch, error) {
-	e, err := s.find(number)
+	block, err := new(programs).decode(ctx, s, o, layout)
 	if err != nil {
 		return nil, err
 	}
-	block, err := s.read(e, layout)
-	if err != nil {
-		return nil, err
+	b := block.Batch(number)
+	if err = fill(ctx, s, batches.Missing(b.Parts(0, b.Samples))); errors.Is(err, batches.ErrDeleted) {
+		err = fs.ErrNotExist
 	}
-	return block.Batch(number), nil
+	return b, err
 }

@@ -38,8 +38,8 @@ var (
 	Features = Payload{"features", 0, 3 * time.Second}
 	// Samples holds the microbatches that the node lends to others: see step.Task.Lend and [Compress].
 	Samples = Payload{"samples/", 0, 5 * time.Second}
-	// Feed holds the blocks of the feed: see inbox.Server.Answer.
-	Feed = Payload{"feed/", 1 << 10, 10 * time.Second}
+	// Feed holds the batches of the feed: see inbox.Store.Answer.
+	Feed = Payload{"feed/", 1 << 30, 10 * time.Second}
 	// History holds the payloads of agent.Past, each of which defines what its offsets count.
 	History = Payload{"past/", 64 << 20, 30 * time.Second}
 	// Checkpoints is the checkpoint directory: see [Answer].

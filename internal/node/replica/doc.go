@@ -50,6 +50,7 @@
 //	What happens on Ctrl-C?                   leave.go and handover.go; stop.go if all nodes stop
 //	May this machine be turned off?           holdings.go
 //	Who reads which shard, and waits for it?  shards.go
+//	How do the batches of a feed arrive?      feed.go
 //	What does a node wait for?                waiting.go
 //	What happens after the end of the run?    end.go
 //	What is reported about a new view?        viewchange.go

@@ -5,6 +5,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/checkpoint"
+	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/net/wire"
@@ -105,12 +106,23 @@ type (
 	}
 	// CancelOffer cancels the last OfferEpoch.
 	CancelOffer struct{}
-	// Feed calls HostConfig.Feed. Fed answers it, unless CancelFeed comes first.
+	// Feed calls Feeder.Batch. Fed answers it, unless CancelFeed comes first. View is zero for a rehearsal.
 	Feed struct {
-		View  view.Name
-		Batch uint64
+		View     view.Name
+		Batch    uint64
+		Forecast batches.Forecast
 	}
-	// CancelFeed cancels the last Feed.
+	// FeedParts likewise calls Feeder.Parts, and PartsFed answers it.
+	FeedParts struct {
+		View  view.Name
+		Parts []batches.Part
+	}
+	// FeedCheckpoint likewise calls Feeder.Checkpoint, and FeedCheckpointed answers it.
+	FeedCheckpoint struct {
+		View  view.Name
+		After uint64
+	}
+	// CancelFeed cancels the last of these three.
 	CancelFeed struct{}
 	// Report reports an event.
 	Report struct{ Event report.Event }

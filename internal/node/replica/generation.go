@@ -48,6 +48,7 @@ type generation struct {
 	exchanging  exchanging
 	paused      *pausedCommit // set while it waits for a checkpoint
 	offer       *epochOffer   // set while it waits for the reader of an epoch's state
+	partsWait   time.Duration // for which it has waited for this rank's parts of fed batches
 	unfed       *batchWait    // set while it waits for its batch of the feed
 
 	// The generation has ended when neither is set.
@@ -97,6 +98,9 @@ func (n *Node) install(now time.Time, in view.Install) {
 	n.emit(OpenGroup{in.View, in.Rank})
 	n.describeView()
 	n.reportView(now)
+	if r := n.standby.rehearsal; r != nil && r.isUnfed {
+		n.cancelRehearsal()
+	}
 	if n.standby.computing { // the engine is busy until Computed
 		n.stopLearning()
 		n.cancelRehearsal()
@@ -147,7 +151,7 @@ func (n *Node) enter(now time.Time) {
 func (n *Node) begin(now time.Time, a *step.Attempt) {
 	g := n.gen
 	n.donor.partial.end()
-	g.attempt, g.started, g.updated, g.ranges = a, now, now, nil
+	g.attempt, g.started, g.updated, g.ranges, g.partsWait = a, now, now, nil, 0
 	if step.NeedsBatch(n.task, a) {
 		n.awaitBatch(now)
 		return
@@ -175,6 +179,14 @@ func (n *Node) begin(now time.Time, a *step.Attempt) {
 	if micro > 0 && !(a.Base && n.base == BaseKnown) {
 		r = g.ranges[g.rank]
 	}
+	if !n.awaitsParts(now, r) {
+		n.compute(r)
+	}
+}
+
+// compute begins to compute this rank's share of the running attempt.
+func (n *Node) compute(r shard.Range) {
+	g, a := n.gen, n.gen.attempt
 	if a.Kind == step.Update && n.sums.Grad != nil && g.view.World() > 1 && r.Len() > 0 {
 		n.startReduce(nil, n.sums)
 	}
@@ -210,7 +222,7 @@ func (g *generation) assign(t *step.Task, a *step.Attempt, micro int) (order []i
 // Computing reports that the share of the running attempt is about to be computed. Since the attempt began, the state was updated.
 func (n *Node) Computing(now time.Time, v view.Name) {
 	if g := n.gen; g != nil && g.name == v && g.exchanging.done == 0 {
-		g.updated = now
+		g.updated = now.Add(-g.partsWait) // as with shards, a wait for data is a part of the rank's time
 	}
 }
 
@@ -241,6 +253,7 @@ func (n *Node) Computed(now time.Time, v view.Name, c step.Contribution, err err
 // reduce gives this rank's share and header to the all-reduce.
 func (n *Node) reduce(now time.Time, c step.Contribution) {
 	g := n.gen
+	c.DataWait, c.Input.Waited = c.DataWait+g.partsWait, c.Input.Waited+g.partsWait
 	g.computed, g.input, g.digests = now, c.Input, c.SpotDigests
 	var flags byte
 	if g.stop || n.leaving {
@@ -450,8 +463,7 @@ func (n *Node) learnStepTime(now time.Time, vd *step.Verdict) {
 		return
 	}
 	computed := g.computeTime()
-	n.fed.Samples += vd.Count
-	n.fed.Seconds += (now.Sub(g.started) + g.committing).Seconds()
+	n.learnFeedPace(now, vd)
 	n.phases.Steps += step.Steps(n.task, g.attempt)
 	n.phases.Input.Waited += min(g.input.Waited, computed)
 	n.phases.Input.Read += g.input.Read

@@ -104,8 +104,8 @@ func addTraffic(c *report.Counters, p wire.GroupProgress) {
 // time.
 func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 	large := cfg.Large || cfg.Task.StateBytes() > step.LargeState
-	canRehearse := !large && !cfg.Task.Feed.Training // standby needs a copy of the state, and the samples of any step
-	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby && canRehearse && cfg.Self.Room == 0
+	canRehearse := !large && cfg.Self.Room == 0 // standby needs a copy of the state, and the memory for any share
+	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby && canRehearse
 	vc := view.DefaultConfig(cfg.Self)
 	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect
 	vc.ExpectFor = cmp.Or(cfg.ExpectFor, vc.ExpectFor)
@@ -332,8 +332,16 @@ func (h *Host) do(e Effect) {
 	case CancelOffer:
 		h.cancelOffer()
 	case Feed:
-		h.cancelFeed = h.feed(e.Batch, func(b *batches.Batch, err error) {
+		h.cancelFeed = h.feed.Batch(e.Batch, e.Forecast, func(b *batches.Batch, err error) {
 			h.event(func(now time.Time) { h.node.Fed(now, e.View, b, err) })
+		})
+	case FeedParts:
+		h.cancelFeed = h.feed.Parts(e.Parts, func(err error) {
+			h.event(func(now time.Time) { h.node.PartsFed(now, e.View, err) })
+		})
+	case FeedCheckpoint:
+		h.cancelFeed = h.feed.Checkpoint(e.After, func() {
+			h.event(func(now time.Time) { h.node.FeedCheckpointed(now, e.View) })
 		})
 	case CancelFeed:
 		h.cancelFeed()

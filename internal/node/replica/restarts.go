@@ -27,6 +27,9 @@ const triesOfAnAdoption = 5
 // which copies what the next start needs, and returns false if this node can never adopt that run. After a failed copy,
 // the node meets the others again with its own run.
 func (r *Restarts) After(ended error, take func(*AdoptError) bool) bool {
+	if errors.Is(ended, ErrBehindFeed) { // each such restart advances the state
+		return true
+	}
 	if Returns(ended, r.Returns) {
 		r.Returns++
 		return true

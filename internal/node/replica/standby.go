@@ -2,9 +2,11 @@ package replica
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/engine/catchup"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/view"
@@ -47,6 +49,7 @@ type rehearsal struct {
 	copying time.Duration // from there to the last piece
 	bytes   int64         // of these pieces
 
+	isUnfed bool          // it waits for the feed
 	started time.Time     // of the running computation
 	digests []uint64      // of the spot check, each time that it was computed
 	warm    bool          // the share was computed once
@@ -76,7 +79,9 @@ const (
 // OnStandby reports whether the node is on standby.
 func (n *Node) OnStandby() bool { return n.standby.on }
 
-func (s *standby) copyDue(now time.Time) bool { return s.on && !s.computing && !now.Before(s.nextCopy) }
+func (s *standby) copyDue(now time.Time) bool {
+	return s.on && s.rehearsal == nil && !s.computing && !now.Before(s.nextCopy)
+}
 
 // followStandby begins or ends standby if the view machine has.
 func (n *Node) followStandby(now time.Time) {
@@ -150,7 +155,7 @@ func (n *Node) rehearse(now time.Time, l *learner, t *transfer) error {
 		return fmt.Errorf("invalid standby state: the next operation is %q on %d nodes, expected an update", r.attempt.Kind, r.head.World)
 	}
 	if c := r.head.Claim; c != nil {
-		if c.Microbatch < 0 || c.Microbatch >= step.CheckableMicrobatches(n.task, r.attempt) {
+		if c.Microbatch < 0 || !step.NeedsBatch(n.task, r.attempt) && !n.hasMicrobatch(r.attempt, c.Microbatch) {
 			return fmt.Errorf("step %d has no microbatch %d", r.attempt.Step, c.Microbatch)
 		}
 		r.attempt.SpotChecks = []int{c.Microbatch}
@@ -161,9 +166,18 @@ func (n *Node) rehearse(now time.Time, l *learner, t *transfer) error {
 	return nil
 }
 
+func (n *Node) hasMicrobatch(a *step.Attempt, microbatch int) bool {
+	return microbatch < step.CheckableMicrobatches(n.task, a)
+}
+
 // computeRehearsal computes the spot check if one is left to do, and otherwise the share.
 func (n *Node) computeRehearsal(now time.Time) {
 	r := n.standby.rehearsal
+	if r.isUnfed = step.NeedsBatch(n.task, r.attempt); r.isUnfed {
+		onlyHeads := step.Forecast(n.task, r.attempt, shard.Range{})
+		n.emit(Feed{Batch: step.NextBatch(r.state, r.attempt), Forecast: onlyHeads})
+		return
+	}
 	if r.attempt.SpotChecks == nil {
 		r.units = (step.Microbatches(n.task, r.attempt) + r.head.World) / (r.head.World + 1)
 		if s := n.task.Job.Sync; s != nil && (s.LocalSteps > 1 || s.VirtualWorkers < n.task.Plan.MaxMicrobatches()) {
@@ -175,15 +189,57 @@ func (n *Node) computeRehearsal(now time.Time) {
 	if r.units == 0 && step.HasExchanges(n.task, r.attempt) { // the checked microbatch depends on all others
 		share.Hi = step.Microbatches(n.task, r.attempt)
 	}
+	if parts := step.MissingParts(n.task, r.attempt, share); parts != nil {
+		r.isUnfed = true
+		n.emit(FeedParts{Parts: parts})
+		return
+	}
 	r.started, n.standby.computing = now, true
 	n.emit(Compute{Attempt: r.attempt, Range: share, Params: r.state.Params()})
 }
 
 func (n *Node) cancelRehearsal() {
-	if s := &n.standby; s.rehearsal != nil {
-		s.rehearsal = nil
+	s := &n.standby
+	switch {
+	case s.rehearsal == nil:
+	case s.rehearsal.isUnfed:
+		n.emit(CancelFeed{})
+	default:
 		n.emit(CancelCompute{})
 	}
+	s.rehearsal = nil
+}
+
+// rehearsalFed receives what the rehearsal has asked the feed for. b is nil if that was some parts.
+//
+// The writer may have deleted the batch while the state was copied. The node then keeps the state without a rehearsal.
+func (n *Node) rehearsalFed(now time.Time, b *batches.Batch, err error) {
+	s := &n.standby
+	r := s.rehearsal
+	if r == nil || !r.isUnfed || n.over {
+		return
+	}
+	if b != nil && (r.attempt.Fed != nil || b.Number != step.NextBatch(r.state, r.attempt)) {
+		return // it answers a rehearsal that was canceled
+	}
+	if b != nil {
+		err = step.SetBatch(n.task, r.state, r.attempt, b)
+	}
+	if c := r.head.Claim; err == nil && c != nil && r.attempt.Fed != nil && !n.hasMicrobatch(r.attempt, c.Microbatch) {
+		err = fmt.Errorf("%w: %s has checked a microbatch that this node's batch lacks", step.ErrDataChanged, r.from)
+	}
+	switch {
+	case !n.mayAdvance():
+		s.rehearsal = nil
+	case errors.Is(err, batches.ErrDeleted):
+		n.adopt(now, s.last)
+	case err != nil:
+		s.rehearsal = nil
+		n.fail(now, err)
+	default:
+		n.computeRehearsal(now)
+	}
+	n.drain(now)
 }
 
 // rehearsed receives the result of a computation of the rehearsal.
@@ -209,7 +265,7 @@ func (n *Node) rehearsed(now time.Time, c step.Contribution, err error) {
 		if r.timed(max(now.Sub(r.started)-c.DataWait, 1)) {
 			n.computeRehearsal(now)
 		} else {
-			n.adopt(now, max(1, c.Threads), c.Count)
+			n.adopt(now, r.speed(max(1, c.Threads), c.Count))
 		}
 	}
 	n.drain(now)
@@ -252,8 +308,15 @@ func (r *rehearsal) timed(d time.Duration) (again bool) {
 	return r.took < rehearsalTime
 }
 
-// adopt installs the state of a rehearsal in which this node computed the given number of samples. The state is as sound as after an audit.
-func (n *Node) adopt(now time.Time, threads int, samples uint64) {
+// speed returns the speed of a node whose threads have computed so many samples in each timing.
+func (r *rehearsal) speed(threads int, samples uint64) view.Reserve {
+	wave := r.took.Seconds() / float64(r.shares) / waves(r.units, threads)
+	unitSamples := float64(max(samples, 1)) / float64(r.units)
+	return view.Reserve{SampleTime: float32(wave / unitSamples), Threads: uint16(threads)}
+}
+
+// adopt installs the state of a rehearsal in which this node had some speed. The state is as sound as after an audit.
+func (n *Node) adopt(now time.Time, speed view.Reserve) {
 	s, r, k := &n.standby, n.standby.rehearsal, &n.snapshots
 	due := k.policy.periodic(r.state, n.state.Step, r.state.Step, now) && k.policy.Writes(r.head.World) // if too few members write one
 	n.replaceState(r.state)
@@ -262,10 +325,8 @@ func (n *Node) adopt(now time.Time, threads int, samples uint64) {
 	n.views.Moved(n.stateVersion())
 	k.due, n.measured.report = due, r.head.Speedup
 
-	s.before, s.last = s.last, view.Reserve{
-		SampleTime: float32(r.took.Seconds() / float64(r.shares) / waves(r.units, threads) / (float64(max(samples, 1)) / float64(r.units))), Threads: uint16(threads),
-		LinkTime: float32(jobCosts(n.task).LinkTime(float64(r.bytes) / r.copying.Seconds())),
-	}
+	speed.LinkTime = float32(jobCosts(n.task).LinkTime(float64(r.bytes) / r.copying.Seconds()))
+	s.before, s.last = s.last, speed
 	busy := now.Sub(r.headAt) + r.copying*time.Duration(len(n.views.Standbys()))
 	s.rehearsal, s.stateAt, s.cycle, s.nextCopy = nil, r.headAt.Add(-r.head.Age), now.Sub(r.began), now.Add(max(minCopyInterval, restFactor*busy))
 	n.announceReserve(now)

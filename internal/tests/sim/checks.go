@@ -264,6 +264,8 @@ func (k *checks) groupEnds(p *process, g *group, note allreduce.ClosingNote) {
 		return q.exit != nil && q.closedGracefully && q.closedAt == p.closedAt && q.node().String() == note.Blame
 	})
 	overtaken = overtaken || strings.HasSuffix(note.Reason, "starts from a later state") // it had begun without the others
+	// A node that begins after all others have left may lack their checkpoint, and the writer its batches.
+	overtaken = overtaken || note.Reason == replica.ErrBehindFeed.Error()
 	breaksEarly := note.Ending == allreduce.Broken && p.exit == nil && p.state().Next != step.Done
 	if len(k.c.linkRates) > 0 && strings.HasSuffix(note.Reason, "does not wait for the end of the step") {
 		k.abandoned = append(k.abandoned, g.cfg.Config.Fence)
@@ -365,6 +367,9 @@ func (k *checks) exited(p *process, e *replica.Exit) {
 func (k *checks) explain(p *process, e *replica.Exit) {
 	disk := p.diskHangsIn == 1 || p.saveFailed && p.host.Node().Stopping() != nil || p.disk.full || p.disk.failing || p.disk.corrupted
 	if disk && (strings.Contains(e.Err.Error(), "checkpoint") || strings.Contains(e.Err.Error(), "space")) {
+		return
+	}
+	if errors.Is(e.Err, replica.ErrBehindFeed) { // it restarts
 		return
 	}
 	provoked := k.expectedError != "" && strings.Contains(e.Err.Error(), k.expectedError)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -13,10 +12,14 @@ import (
 
 // feedWriter is the program that writes the feed of a workload. Like the Python package, it waits while too many of its
 // batches have asked for a checkpoint in vain, and it begins an epoch only once the reader has the one before.
+// It deletes the batches up to each one whose checkpoint it has.
 type feedWriter struct {
 	covered      uint64        // the batches before the latest checkpoint
+	deleted      uint64        // the batches before the oldest one that it has
 	stalledUntil time.Duration // it writes nothing before this time
 	written      uint64        // the number of batches that a process has received
+	sentBytes    int64         // of the parts that all processes have received
+	saved        *step.State   // of the latest checkpoint
 }
 
 const (
@@ -24,29 +27,94 @@ const (
 	feedPoll      = 100 * time.Millisecond
 )
 
-// feeder returns replica.HostConfig.Feed. Each process gets a batch at another time.
+// feeder returns replica.HostConfig.Feed.
 func (p *process) feeder() replica.Feeder {
-	c := p.c
-	if c.workload.feed == nil {
+	if p.c.workload.feed == nil {
 		return nil
 	}
-	return func(number uint64, done func(*batches.Batch, error)) func() {
-		canceled := false
-		var poll func()
-		poll = func() {
-			switch {
-			case canceled:
-			case !c.hasWritten(number):
-				p.after(feedPoll, poll)
-			default:
-				c.writer.written = max(c.writer.written, number+1)
-				done(c.workload.feed.Batch(number), nil)
-			}
+	return feeder{p}
+}
+
+// A feeder gives a process only the parts that it has forecast or asked for, so reading any other one fails. Each
+// process gets them at another time.
+type feeder struct{ *process }
+
+// poll calls try after a short time, and then from time to time until it reports success.
+func (f feeder) poll(try func() bool) (cancel func()) {
+	canceled := false
+	var poll func()
+	poll = func() {
+		if !canceled && !try() {
+			f.after(feedPoll, poll)
 		}
-		p.after(c.between(0, c.opt.Compute/4), poll)
-		return func() { canceled = true }
+	}
+	f.after(f.c.between(0, f.c.opt.Compute/4), poll)
+	return func() { canceled = true }
+}
+
+func (f feeder) Batch(number uint64, forecast batches.Forecast, done func(*batches.Batch, error)) (cancel func()) {
+	c := f.c
+	return f.poll(func() bool {
+		switch {
+		case !c.hasWritten(number):
+			return false
+		case number < c.writer.deleted:
+			done(nil, batches.ErrDeleted)
+			return true
+		}
+		c.writer.written = max(c.writer.written, number+1)
+		b := c.workload.feed.Batch(number).WithoutParts()
+		if c.chance(0.5) {
+			f.fill(forecast.Parts(b))
+		}
+		done(b, nil)
+		return true
+	})
+}
+
+func (f feeder) Parts(parts []batches.Part, done func(error)) (cancel func()) {
+	c := f.c
+	return f.poll(func() bool {
+		switch {
+		case c.isWriterStalled():
+			return false
+		case parts[0].Batch.Number < c.writer.deleted:
+			done(batches.ErrDeleted)
+		default:
+			f.fill(parts)
+			done(nil)
+		}
+		return true
+	})
+}
+
+func (f feeder) fill(parts []batches.Part) {
+	for _, part := range parts {
+		part.FillFrom(f.c.workload.feed.Batch(part.Batch.Number))
+		f.c.writer.sentBytes += part.Bytes()
 	}
 }
+
+func (f feeder) Checkpoint(after uint64, done func()) (cancel func()) {
+	c := f.c
+	return f.poll(func() bool {
+		if c.isWriterStalled() || f.saving || c.writer.saved.Transition <= after {
+			return false
+		}
+		s := step.Snapshot(f.task, c.writer.saved)
+		r := checkpoint.WriteOne(f.store, f.task.Job.Checkpoint.Keep, s)
+		if !f.alive {
+			return true
+		}
+		if c.checks.saved(f.process, s, r); r.Err == nil {
+			f.logf("copied the writer's checkpoint of version %d", s.Transition)
+			done()
+		}
+		return r.Err == nil
+	})
+}
+
+func (c *Cluster) isWriterStalled() bool { return !c.healed && c.now < c.writer.stalledUntil }
 
 // hasWritten reports whether the writer has got to a batch.
 func (c *Cluster) hasWritten(number uint64) bool {
@@ -64,7 +132,7 @@ func (c *Cluster) hasWritten(number uint64) bool {
 		}
 	}
 	isRead := c.opt.EpochReader == 0 || c.reader.last >= epochs
-	return isRead && uncovered < mostUncovered && (c.healed || c.now >= w.stalledUntil)
+	return isRead && uncovered < mostUncovered && !c.isWriterStalled()
 }
 
 // stallFeed makes the writer stop for some time, as if its program had been killed.
@@ -80,11 +148,18 @@ func (c *Cluster) noteCheckpoint(s *checkpoint.Snapshot) {
 	if c.workload.feed == nil {
 		return
 	}
-	var meta step.Meta
-	if err := json.Unmarshal(s.Meta, &meta); err != nil {
+	w, saved := &c.writer, step.NewState(c.workload.Task)
+	if err := step.Overwrite(c.workload.Task, saved, s); err != nil {
 		c.checks.fail("error", "the checkpoint of version %d is unreadable: %v", s.Transition, err)
 	}
-	c.writer.covered = max(c.writer.covered, meta.Feed.Batches)
+	if w.saved != nil && w.saved.Transition >= saved.Transition {
+		return
+	}
+	for w.saved = saved; w.covered < saved.Feed.Batches; w.covered++ {
+		if c.workload.feed.Batch(w.covered).Has(batches.Saves) {
+			w.deleted = w.covered + 1
+		}
+	}
 }
 
 // fedIDs returns the samples of a share of an attempt that consumes a batch. The judge has compared their sum with that

@@ -30,7 +30,7 @@ func completeWorkload(t *testing.T, w *Workload, feed [][]byte) {
 	t.Helper()
 	if feed != nil {
 		var err error
-		if w.feed, err = batches.Decode(testjobs.Block(feed, 0, len(feed), 0), w.Task.FeedLayout()); err != nil {
+		if w.feed, err = batches.Decode(testjobs.Block(feed, 0, len(feed)), w.Task.FeedLayout()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -56,13 +56,36 @@ func fedWorkloads(t *testing.T) []*Workload {
 		fedWorkload(t, testjobs.Fed{Training: true, Synchronized: true, Epochs: 8, Seed: 2}),
 		fedWorkload(t, testjobs.Fed{Validation: true, Epochs: 14, Seed: 3}),
 		tensorWorkload(t, testjobs.Traced{Fed: true, Epochs: 8}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Coupled: true, Epochs: 8}),
+	}
+}
+
+// pooledWorkloads returns workloads whose updates pool the batches of a feed: programs with one and with two stages,
+// one with quantized gradients, and layers.
+func pooledWorkloads(t *testing.T) []*Workload {
+	t.Helper()
+	return []*Workload{
+		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 3, Epochs: 12}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 2, Coupled: true, Epochs: 10}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 4, Epochs: 14, More: "sync: {local_steps: 1}"}),
+		fedWorkload(t, testjobs.Fed{Training: true, Validation: true, Pooled: 3, Epochs: 12, Seed: 5}),
 	}
 }
 
 // The flags -from, -seeds and -seed select the schedules, as for TestSeeds.
 func TestFeedsSurviveRandomFaults(t *testing.T) {
 	t.Parallel()
-	loads, start := fedWorkloads(t), time.Now()
+	surviveRandomFaults(t, fedWorkloads(t))
+}
+
+// The flags are as above.
+func TestPooledFeedsSurviveRandomFaults(t *testing.T) {
+	t.Parallel()
+	surviveRandomFaults(t, pooledWorkloads(t))
+}
+
+func surviveRandomFaults(t *testing.T, loads []*Workload) {
+	start := time.Now()
 	if *seed >= 0 {
 		runOne(t, Draw(uint64(*seed), loads))
 		return
@@ -79,12 +102,49 @@ func TestFeedsSurviveRandomFaults(t *testing.T) {
 // The writer begins an epoch only once the reader has the state of the one before.
 func TestAFeedGivesTheSameBitsOnAnyNodesWithAReader(t *testing.T) {
 	t.Parallel()
-	for _, w := range fedWorkloads(t) {
+	for _, w := range append(fedWorkloads(t), pooledWorkloads(t)...) {
 		for _, nodes := range longtest.Or([]int{3}, []int{1, 2, 3, 5, 11}) {
 			o := quietOptions(uint64(nodes), w, nodes)
 			o.EpochReader = 50 * time.Millisecond
 			mustRun(t, o, (*Cluster).startNodes)
 		}
+	}
+}
+
+func TestTheNodesTogetherReceiveAFeedAboutOnce(t *testing.T) {
+	t.Parallel()
+	w := tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 4, Epochs: 14})
+	var all int64
+	for number := range w.feed.End {
+		b := w.feed.Batch(number)
+		for _, p := range b.Parts(0, b.Samples) {
+			all += p.Bytes()
+		}
+	}
+	var cluster *Cluster
+	mustRun(t, quietOptions(1, w, 4), func(c *Cluster) {
+		cluster = c
+		c.startNodes()
+	})
+	if sent := cluster.writer.sentBytes; sent < all || sent > 3*all/2 { // spot checks need some batches twice
+		t.Errorf("four nodes have received %d bytes of a feed of %d", sent, all)
+	}
+}
+
+func TestANodeOnStandbyTakesOverAlthoughItsBatchesAreDeleted(t *testing.T) {
+	t.Parallel()
+	w := tensorWorkload(t, testjobs.Traced{Fed: true, Epochs: 60})
+	r := mustRun(t, standbyOptions(1, w, 2), func(c *Cluster) {
+		member := c.beginAlone()
+		standby := c.standbys()[0]
+		c.awaitCopy(standby)
+		c.await(time.Minute, "the deletion of its next batch", func() bool {
+			return standby.state().Feed.Batches < c.writer.deleted
+		})
+		member.kill(killed)
+	})
+	if count(r.Trace, "copied the writer's checkpoint") != 1 {
+		t.Error("the node has not restarted once from the writer's checkpoint")
 	}
 }
 

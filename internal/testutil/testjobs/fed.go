@@ -143,8 +143,8 @@ func (f Fed) Batches() (all [][]byte) {
 }
 
 // Block returns the file with the batches from first to end-1 of a feed.
-func Block(feed [][]byte, first, end, keepFrom int) []byte {
-	block := batches.Header{First: uint64(first), End: uint64(end), KeepFrom: uint64(keepFrom)}.Encode()
+func Block(feed [][]byte, first, end int) []byte {
+	block := batches.Header{First: uint64(first), End: uint64(end)}.Encode()
 	for _, batch := range feed[first:end] {
 		block = append(block, batch...)
 	}

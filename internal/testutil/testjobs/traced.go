@@ -166,7 +166,7 @@ func (tr Traced) Batches() ([][]byte, error) {
 func (tr Traced) labels() (all []batches.Label, err error) {
 	plain := Fed{Training: true, Validation: true, Epochs: tr.Epochs, Seed: 5}.Batches()
 	layout := &batches.Layout{Inputs: []batches.Input{{Width: fedFeatures, Divisor: 1}}, Target: 1, MostSamples: 20}
-	block, err := batches.Decode(Block(plain, 0, len(plain), 0), layout)
+	block, err := batches.Decode(Block(plain, 0, len(plain)), layout)
 	if err != nil {
 		return nil, err
 	}

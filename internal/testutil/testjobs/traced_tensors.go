@@ -1,7 +1,6 @@
 package testjobs
 
 import (
-	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -15,7 +14,6 @@ type TensorFeed struct {
 	Programs map[batches.Hash]string
 
 	batches [][]byte
-	names   []batches.Hash // of the program of each batch; zero if it has none
 }
 
 // TensorFeed is like [Traced.Batches]. A batch that brings its step has a third tensor, of another length and type.
@@ -35,7 +33,6 @@ func (tr Traced) TensorFeed() (*TensorFeed, error) {
 		for i, class := range classes {
 			program.Elements[int32](tensors[1])[i] = int32(class)
 		}
-		var name batches.Hash
 		if n > 0 && file.Step(kind, n) == nil {
 			shifts := program.NewTensor(program.Float64.Of(2*n + 1))
 			for i := range shifts.Len() {
@@ -46,12 +43,12 @@ func (tr Traced) TensorFeed() (*TensorFeed, error) {
 			if label.Program, err = traced.Encode(&further); err != nil {
 				return nil, err
 			}
-			tensors, name = append(tensors, shifts), batches.HashOfProgram(label.Program)
-			feed.Programs[name] = label.Program
+			tensors = append(tensors, shifts)
+			feed.Programs[batches.HashOfProgram(label.Program)] = label.Program
 		}
 		var encoded []byte
 		encoded, hash = batches.EncodeTensors(hash, label, 3, tensors...)
-		feed.batches, feed.names = append(feed.batches, encoded), append(feed.names, name)
+		feed.batches = append(feed.batches, encoded)
 	}
 	return feed, nil
 }
@@ -62,13 +59,7 @@ func (f *TensorFeed) Len() int { return len(f.batches) }
 // Block returns the file with the batches from first to end-1.
 func (f *TensorFeed) Block(first, end int) []byte {
 	header := batches.Header{First: uint64(first), End: uint64(end), HasTensors: true}
-	names := map[batches.Hash]bool{}
-	for _, name := range f.names[first:end] {
-		names[name] = true
-	}
-	delete(names, batches.Hash{})
-	block := append(header.Encode(), slices.Concat(f.batches[first:end]...)...)
-	return batches.AppendPrograms(block, slices.Collect(maps.Keys(names))...)
+	return append(header.Encode(), slices.Concat(f.batches[first:end]...)...)
 }
 
 // Decode returns all batches, with their programs.

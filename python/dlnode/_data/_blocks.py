@@ -102,7 +102,6 @@ class Writer:
         self.disk = Disk(make_room=self._release)
         self.file: io.BufferedWriter | None = None  # of the block that is being written
         self.first = 0  # its first batch
-        self.named: dict[bytes, None] = {}  # the hashes of the programs that its batches name, in their order
         self.programs: set[bytes] = set()  # the hash of each program that this process has written
         self.sealed_at = self.released_at = 0.0
         self._keep_blocks()
@@ -164,6 +163,7 @@ class Writer:
                     self._path(self.blocks.popleft()).unlink()
 
     def append(self, batch: Tensors, flags: int, rate: float = 0) -> None:
+        """Append a result of `Tensors.divided`."""
         program = self._name_of(batch.program) if batch.program else b""
         self.unsaved_bytes += sum(array.nbytes for array in batch.arrays)
         self.unsaved_batches += 1
@@ -173,8 +173,6 @@ class Writer:
         digest, pieces = _encoding.encode(self.position.hash, batch, flags, rate, program)
 
         file = self.file or self._begin_block()
-        if program:
-            self.named[program] = None
         try:
             file.writelines(pieces)
         except BaseException:  # the block may end within this batch, so no later call may complete it
@@ -206,7 +204,6 @@ class Writer:
         partial.unlink(missing_ok=True)
         self.file, self.first = self.disk.create(partial), self.position.batches
         self.file.write(bytes(HEADER.size))
-        self.named.clear()
         return self.file
 
     def seal(self) -> None:
@@ -215,10 +212,8 @@ class Writer:
             return
         file, self.file = self.file, None
         with file:
-            file.write(_encoding.list_of(list(self.named)))
             file.seek(0)
-            oldest = self.blocks[0] if self.blocks else self.first
-            file.write(HEADER.pack(MAGIC, self.first, self.position.batches, oldest))
+            file.write(HEADER.pack(MAGIC, self.first, self.position.batches))
         Path(file.name).rename(self._path(self.first))
         self.blocks.append(self.first)
         self.sealed_at = time.monotonic()

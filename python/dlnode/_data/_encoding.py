@@ -7,8 +7,8 @@ import functools
 import hashlib
 import math
 import struct
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -17,13 +17,18 @@ from dlnode._data._samples import Form, form_of
 
 MAGIC = b"dlnfeed\x02"
 _FIRST_MAGIC = b"dlnfeed\x01"  # of the blocks that an earlier release has left
-HEADER = struct.Struct("<8s3Q")  # the magic, the first batch, the end, and the oldest batch that is kept
+HEADER = struct.Struct("<8s2Q8x")  # the magic, the first batch, and the end
 HASH_BYTES = 32
 
+_LENGTHS = struct.Struct("<IQ")  # of the head of a batch, and of its values
 _LABEL = struct.Struct("<IId")  # the flags, the number of samples, and the learning rate
 _COUNTS = struct.Struct("<IH")  # the samples in a part, and the tensors
 _LENGTH = struct.Struct("<I")
 _TYPES = [np.dtype(name) for name in "bool int8 int32 int64 uint8 uint32 uint64 float32 float64".split()]
+
+_LEAST_PART_BYTES = 1 << 20  # for which a microbatch is divided further, and a thread pays
+
+Map = Callable[[Callable[[int], bytes], Iterable[int]], Iterable[bytes]]
 
 
 class Flags(enum.IntEnum):  # combining these gives plain integers, which are faster than those of IntFlag
@@ -44,10 +49,40 @@ class Tensors:
     program: bytes = b""  # with its step, if the job lacks that
     is_for_step: bool = False  # whether a traced step takes exactly these arrays; otherwise they are the job's columns
 
-    @functools.cached_property
+    # `divided` sets these.
+    part_samples: int = 0
+    part_hashes: bytes = b""
+
+    @property
     def digest(self) -> bytes:
         """The hash of the values."""
         return hash_of(self.arrays)
+
+    def divided(self, microbatch: int, parallel_map: Map = map) -> Tensors:
+        """Return the batch with parts of which each lies in one microbatch, so that a node needs no other samples."""
+        if not self.samples:
+            return replace(self, part_samples=1)
+        size = sum(array.nbytes for array in self.arrays)
+        count = _part_samples(microbatch, size // self.samples)
+        values = [array.reshape(-1) for array in self.arrays]
+        each = parallel_map if size >= 2 * _LEAST_PART_BYTES else map
+        hashes = each(lambda first: _hash_of_part(values, self.samples, first, count), range(0, self.samples, count))
+        return replace(self, part_samples=count, part_hashes=b"".join(hashes))
+
+
+@functools.lru_cache(maxsize=1024)
+def _part_samples(microbatch: int, sample_bytes: int) -> int:
+    divisors = (count for count in range(1, microbatch) if microbatch % count == 0)
+    return next((count for count in divisors if count * sample_bytes >= _LEAST_PART_BYTES), microbatch)
+
+
+def _hash_of_part(values: Sequence[Any], samples: int, first: int, count: int) -> bytes:
+    """Return the hash of some samples, of which each has an equal share of each vector, rounded up."""
+    digest = hashlib.sha256()
+    for vector in values:
+        share = -(-len(vector) // samples)
+        digest.update(vector[first * share : (first + count) * share])
+    return digest.digest()
 
 
 class Entry(NamedTuple):
@@ -69,30 +104,25 @@ def hash_of(parts: Iterable[Any]) -> bytes:
 
 
 def encode(previous: bytes, batch: Tensors, flags: int, rate: float, program: bytes) -> tuple[bytes, list[Any]]:
-    """Return the hash of a batch, and the pieces that a block has for it. All its samples form one part."""
+    """Return the hash of a divided batch, and the pieces that a block has for it."""
     flags |= (Flags.HAS_PROGRAM if program else 0) | (Flags.IS_FOR_STEP if batch.is_for_step else 0)
-    shapes = _shapes(batch.samples, form_of(list(batch.arrays)))
-    parts = batch.digest if batch.samples else b""
-    head = _LABEL.pack(flags, batch.samples, rate) + shapes + program + parts
-    digest = hash_of([previous, head])
-    return digest, [previous + digest + head, *batch.arrays]
+    shapes = _shapes(batch.part_samples, form_of(list(batch.arrays)))
+    hashed = _LABEL.pack(flags, batch.samples, rate) + shapes + program + batch.part_hashes
+    digest = hash_of([previous, hashed])
+    head = previous + digest + hashed
+    return digest, [_LENGTHS.pack(len(head), sum(array.nbytes for array in batch.arrays)) + head, *batch.arrays]
 
 
 @functools.lru_cache(maxsize=1024)
-def _shapes(samples: int, form: Form) -> bytes:
+def _shapes(part_samples: int, form: Form) -> bytes:
     shapes = (struct.pack(f"<2B{len(shape)}I", _TYPES.index(dtype), len(shape), *shape) for shape, dtype in form)
-    return _COUNTS.pack(max(1, samples), len(form)) + b"".join(shapes)
-
-
-def list_of(programs: Sequence[bytes]) -> bytes:
-    """Return the end of a block whose batches name some programs."""
-    return b"".join(programs) + _LENGTH.pack(len(programs))
+    return _COUNTS.pack(part_samples, len(form)) + b"".join(shapes)
 
 
 class _Fields:
     """Reads the fields of a block in turn."""
 
-    def __init__(self, block: bytes) -> None:
+    def __init__(self, block: bytes | memoryview) -> None:
         self.block, self.offset = memoryview(block), 0
 
     def take(self, count: int) -> memoryview:
@@ -114,45 +144,46 @@ def decode(block: bytes, widths: Sequence[int]) -> Iterator[Entry]:
     `widths` has the values of a sample in each column of the job.
     """
     fields = _Fields(block)
-    programs: dict[bytes, None] = {}  # in the order in which the batches name them
-    magic, first, end, _ = fields.unpack(HEADER.format)
+    magic, first, end = fields.unpack(HEADER.format)
     if magic not in (MAGIC, _FIRST_MAGIC):
         raise ValueError("it is not a block")
     for number in range(first, end):
-        previous, digest, start = fields.hash(), fields.hash(), fields.offset
-        flags, samples, rate = fields.unpack(_LABEL.format)
-        if magic == MAGIC:
-            hashed_end, program = _skip_tensors(fields, flags, samples)
-        else:
-            hashed_end, program = _skip_columns(fields, flags, samples, widths), b""
-        if hash_of([previous, fields.block[start:hashed_end]]) != digest:
-            raise ValueError("a batch does not match its hash")
-        programs |= {program: None} if program else {}
-        yield Entry(number, previous, digest, flags, rate, program)
-    if block[fields.offset :] != (list_of(list(programs)) if magic == MAGIC else b""):
+        yield _read_tensors(fields, number) if magic == MAGIC else _read_columns(fields, number, widths)
+    if fields.offset != len(block):
         raise ValueError("the block has another length than its batches")
 
 
-def _skip_tensors(fields: _Fields, flags: int, samples: int) -> tuple[int, bytes]:
-    """Verify the values of a batch. Return the end of what its hash covers, and the hash of its program."""
-    size = 0
-    for _ in range(fields.unpack(_COUNTS.format)[1]):
-        code, rank = fields.unpack("2B")
-        if code >= len(_TYPES):
-            raise ValueError("a tensor has an unknown type")
-        size += _TYPES[code].itemsize * math.prod(fields.unpack(f"<{rank}I"))
-    program = fields.hash() if flags & Flags.HAS_PROGRAM else b""
-    part = fields.hash() if samples else hash_of([])
-    end = fields.offset
-    if hash_of([fields.take(size)]) != part:
-        raise ValueError("the values of a batch do not match their hash")
-    return end, program
+def _read_tensors(fields: _Fields, number: int) -> Entry:
+    head_bytes, value_bytes = fields.unpack(_LENGTHS.format)
+    head, values = _Fields(fields.take(head_bytes)), _Fields(fields.take(value_bytes))
+    previous, digest = head.hash(), head.hash()
+    _verify([previous, head.block[head.offset :]], digest)
+    flags, samples, rate = head.unpack(_LABEL.format)
+    part_samples, tensors = head.unpack(_COUNTS.format)
+    vectors = []
+    for _ in range(tensors):
+        code, rank = head.unpack("2B")
+        size = _TYPES[code].itemsize * math.prod(head.unpack(f"<{rank}I"))
+        vectors.append(np.frombuffer(values.take(size), _TYPES[code]))
+    program = head.hash() if flags & Flags.HAS_PROGRAM else b""
+    for first in range(0, samples, part_samples):
+        if _hash_of_part(vectors, samples, first, part_samples) != head.hash():
+            raise ValueError("the values of a batch do not match their hash")
+    return Entry(number, previous, digest, flags, rate, program)
 
 
-def _skip_columns(fields: _Fields, flags: int, samples: int, widths: Sequence[int]) -> int:
-    """Return the end of a batch of version 1."""
+def _verify(hashed: Iterable[Any], digest: bytes) -> None:
+    if hash_of(hashed) != digest:
+        raise ValueError("a batch does not match its hash")
+
+
+def _read_columns(fields: _Fields, number: int, widths: Sequence[int]) -> Entry:
+    """Read a batch of version 1."""
+    previous, digest, start = fields.hash(), fields.hash(), fields.offset
+    flags, samples, rate = fields.unpack(_LABEL.format)
     sizes = fields.take(len(widths))
     fields.take(samples * sum(width * size for width, size in zip(widths, sizes)))
     if flags & Flags.HAS_PROGRAM:
         fields.take(*fields.unpack(_LENGTH.format))
-    return fields.offset
+    _verify([previous, fields.block[start : fields.offset]], digest)
+    return Entry(number, previous, digest, flags, rate)

@@ -10,6 +10,7 @@ import itertools
 import math
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
@@ -26,6 +27,7 @@ from dlnode._run._workspace import Run, replace_file
 
 _LEAD_STEPS = 100  # by which the feed may be ahead of the callbacks for batches
 _SHORTEST_ROUND, _RAMP_STEPS = 4, 16  # as in docs/reference/feed.md
+_HASHING_THREADS = 4  # they outpace the one that reads and writes
 
 
 class Batch(NamedTuple):
@@ -60,6 +62,7 @@ class Feed:
     columns: list[list[str]]  # the names of the arrays in each column
     example: dict[str, Any]  # the arrays of any batch
     allows_nonfinite: bool
+    microbatch: int  # the samples in a unit of work
     state_bytes: int  # that a checkpoint writes
     pooled: int = 1  # the most batches of an update, which cannot begin before it has all of them
     local_steps: int = 1  # if there are several, an update is a round, and has up to so many times as many
@@ -90,11 +93,12 @@ class Feeder:
 
         self.error: Exception | None = None  # with which a source has failed
         self.is_exhausted = False  # whether the training data has ended for good
-        self.samples, self.bytes, self.seconds = 0, 0, 0.0  # that were read, and the time for that
+        self.samples, self.seconds = 0, 0.0  # that were read, and the time for that
         self.programs: set[bytes] = set()  # the hashes of those that the batches have brought
         self.tracing_seconds = 0.0  # for the batches that were the first to bring one; `seconds` leaves them out
         self.has_been_full = False  # whether it has waited for a checkpoint
         self._reminder = Reminder()
+        self._hashing: ThreadPoolExecutor | None = None  # while the feed is open
         self._first_batch = run.path / "first-batch"  # it has the hash of the values in that batch
 
     def open(self) -> None:
@@ -103,9 +107,13 @@ class Feeder:
         self.position, self.saved_steps = self.writer.position, self.writer.saved_steps
         self.items = self._write_all(self.writer)
         self._reminder.start()
+        self._hashing = ThreadPoolExecutor(_HASHING_THREADS)
 
     def close(self) -> None:
         self._reminder.close()
+        hashing, self._hashing = self._hashing, None
+        if hashing:
+            hashing.shutdown()
         if self.writer:
             self.writer.close()
 
@@ -219,7 +227,7 @@ class Feeder:
         """Write the training or the validation batches of an epoch, apart from those that the feed has already."""
         kind = Flags.VALIDATES if validates else Flags.HAS_RATE
         if validates and not self.feed.validates(epoch):
-            writer.append(Tensors([], 0), kind | Flags.IS_LAST)
+            writer.append(Tensors([], 0).divided(1), kind | Flags.IS_LAST)
             return
         skipped = writer.position.in_epoch
         rates = itertools.repeat(0.0) if validates else self.feed.rates(writer.position)
@@ -260,7 +268,7 @@ class Feeder:
         try:
             for batch in self._reminder.watching(name, reader.epoch()):
                 tensors = self._convert(batch, validates)
-                self.note_batch(name, tensors.digest)
+                self.note_batch(name, hash_of([tensors.part_hashes]))
                 yield tensors
         except TranslationError as error:
             raise _SourceError(ValueError(f"a later batch of {name}: {error.parts[0]}")) from None
@@ -273,10 +281,9 @@ class Feeder:
             require(len(set(map(len, columns))) == 1, "its arrays have different numbers of samples")
             batch = Tensors(columns, len(columns[0]), batch.program)
         self.samples += 0 if validates else batch.samples
-        self.bytes += sum(array.nbytes for array in batch.arrays)
         if batch.program:
             self.programs.add(hash_of([batch.program]))
-        return batch
+        return batch.divided(self.feed.microbatch, self._hashing.map if self._hashing else map)
 
     def _columns(self, arrays: Json) -> list[Any]:
         parts = ([_column(arrays[name], self.feed.allows_nonfinite) for name in names] for names in self.feed.columns)

@@ -1,4 +1,4 @@
-"""Says whether the nodes mostly wait for their feed, and what would help."""
+"""Says whether the feed is the bound of the nodes, and what would help."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from dlnode._data._feeder import Feeder
 from dlnode._json import Json
 
 _LEAST_SECONDS = 5  # of training and waiting, before the rates mean something
+_LEAST_WAIT = 0.25  # the fraction of the time from which the feed counts as the bound
+_NEARLY = 1.25  # a source that is at most so many times as fast as the feed is its bound
 
 
 class Pace:
@@ -18,7 +20,7 @@ class Pace:
         self.has_advised = False
 
     def advice(self, progress: Json) -> str | None:
-        """Return a message if a progress report is the first to show that the nodes mostly wait."""
+        """Return a message if a progress report is the first to show that the nodes wait much."""
         if self.has_advised or not progress.get("feed") or progress["step"] <= self.feeder.position.steps:
             return None
         if self.feeder.has_lacked_space:  # that wait is part of all rates
@@ -30,30 +32,35 @@ class Pace:
         first = self.first
         if not first or first["node"] != progress["node"] or first["feed"]["samples"] > progress["feed"]["samples"]:
             self.first = first = progress
-        names = "samples", "seconds", "waited_seconds"
-        samples, training, waiting = (progress["feed"][name] - first["feed"][name] for name in names)
-        if not samples or waiting <= training or training + waiting < _LEAST_SECONDS:
+        names = "samples", "seconds", "waited_seconds", "copy_seconds"
+        samples, training, waiting, copying = (progress["feed"][name] - first["feed"][name] for name in names)
+        seconds = training + waiting
+        if not samples or waiting < _LEAST_WAIT * seconds or seconds < _LEAST_SECONDS:
             return None
         self.has_advised = True
-        cause = self._cause(delivered=samples / (training + waiting))
-        return f"the nodes mostly wait for data: they could train on {samples / training:,.0f} samples/s, but {cause}"
+        cause = self._cause(delivered=samples / seconds, is_copying=copying > waiting / 2)
+        could = f"they could train on {samples / training:,.0f} samples/s"
+        return f"the nodes wait for data {waiting / seconds:.0%} of the time: {could}, but {cause}"
 
-    def _cause(self, delivered: float) -> str:
+    def _cause(self, delivered: float, is_copying: bool) -> str:
+        """`is_copying` says that the nodes mostly wait for batches that Python has written already."""
         feeder = self.feeder
         if feeder.tracing_seconds > feeder.seconds and feeder.samples < 2 * delivered * feeder.tracing_seconds:
             cost = f"{feeder.tracing_seconds:,.0f} s for {len(feeder.programs)} shapes so far"
             return f"Python traces a step for each new shape of a batch ({cost}). Fewer shapes shorten that time"
         read = feeder.samples / feeder.seconds
-        if read < 2 * delivered:
+        if read < (_NEARLY if is_copying else 2) * delivered:
             remedy = "Read in parallel (workers= of a PyDataset, num_parallel_calls= of map), cache what is not random"
             return f"Python reads {read:,.0f}. {remedy}, or augment with layers such as RandomFlip"
-        if self.is_remote and (feeder.last_step is None or feeder.written.steps < feeder.last_step):
-            megabytes = delivered * feeder.bytes / feeder.samples / 1e6
-            remedy = "Run Python closer to the machines, or yield uint8 images and scale them with a Rescaling layer"
-            return f"the link from Python carries {delivered:,.0f} ({megabytes:,.1f} MB/s). {remedy}"
+        if is_copying and self.is_remote:
+            remedy = "Run Python closer to the machines, or yield pixels of at most 256 levels, which take a byte each"
+            return f"the link from Python carries {delivered:,.0f}. {remedy}"
+        if is_copying:
+            remedy = "Yield uint8 images and scale them with a Rescaling layer, or free some CPU cores"
+            return f"they read and verify {delivered:,.0f}. {remedy}"
         if feeder.last_step is not None:
             return f"get {delivered:,.0f}, since the feed waits for the callbacks for batches. Use larger batches"
         rates = f"get {delivered:,.0f}, although Python reads {read:,.0f}"
         if feeder.has_been_full:
-            return f"{rates}, since the feed waits for checkpoints. Pass dir= with a directory on a faster disk"
+            return f"{rates}, since the feed waits for the disk. Pass dir= with a directory on a faster disk"
         return f"{rates}. Python gets too little time for that, so speed up its callbacks, or free some CPU cores"

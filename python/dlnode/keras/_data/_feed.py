@@ -26,7 +26,8 @@ _SCHEDULED_STEPS = 1000  # whose learning rates are computed at once
 
 
 def feed_of(t: Converted, run: Run) -> Feed:
-    largest = int(_job_file.read(run.path / "job.yaml")["feed"]["largest_batch"])
+    job = _job_file.read(run.path / "job.yaml")
+    largest = int(job["feed"]["largest_batch"])
 
     def batches(source: Source | None, is_training: bool) -> _Batches | None:
         return _Batches(t, source.fed.reader, is_training, largest) if source and source.fed else None
@@ -41,6 +42,7 @@ def feed_of(t: Converted, run: Run) -> Feed:
         columns=t.column_names(),
         example=t.example_arrays(t.training.fed.example if t.training.fed else t.training.first),
         allows_nonfinite=t.ALLOWS_NONFINITE,
+        microbatch=int(job["batch"].get("microbatch", job["batch"]["global"])),
         state_bytes=sum(4 * math.prod(variable.shape) for variable in variables),
         pooled=t.pooled_batches,
         local_steps=t.local_steps,

@@ -1,0 +1,104 @@
+package inbox
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/dlnode/dlnode/internal/data/batches"
+)
+
+// An origin reads the files of the writer: a Store, or a Source. It verifies nothing. It returns batches.ErrDeleted for
+// a block that the writer no longer has.
+type origin interface {
+	// outlines returns consecutive blocks, of which the first has a batch. It returns none if that is not written soon.
+	outlines(ctx context.Context, number uint64) ([]outline, error)
+	// values fills the pieces.
+	values(ctx context.Context, pieces []piece) error
+	// program returns a program. It is empty if the writer lacks it.
+	program(ctx context.Context, name batches.Hash) ([]byte, error)
+}
+
+// A piece is the memory for some bytes of a block.
+type piece struct {
+	block  uint64
+	offset int64
+	data   []byte
+}
+
+// An invalidError reports that what an origin has returned is corrupt, or does not suit the job.
+type invalidError struct{ error }
+
+// fill reads some parts, and adds them to their batches once they are verified.
+func fill(ctx context.Context, from origin, parts []batches.Part) error {
+	var pieces []piece
+	values := make([][][]byte, len(parts))
+	for i, part := range parts {
+		for _, e := range part.Extents() {
+			data := make([]byte, e.Length)
+			pieces, values[i] = append(pieces, piece{e.Block, e.Offset, data}), append(values[i], data)
+		}
+	}
+	if err := from.values(ctx, pieces); err != nil {
+		return err
+	}
+	for i, part := range parts {
+		if err := part.Fill(values[i]); err != nil {
+			return invalidError{fmt.Errorf("the writer's batch %d is invalid: %w", part.Batch.Number, err)}
+		}
+	}
+	return nil
+}
+
+// programs keeps the programs that batches have named, so that each is copied about once.
+type programs struct {
+	byName map[batches.Hash]string
+	bytes  int
+}
+
+// keptProgramBytes limits their memory, since a feed may have any number of programs.
+const keptProgramBytes = 64 << 20
+
+// decode verifies an outline, and gives its batches their programs.
+func (p *programs) decode(ctx context.Context, from origin, o outline, layout *batches.Layout) (*batches.Block, error) {
+	invalid := func(cause error) error { return invalidError{fmt.Errorf("%s is invalid: %w", o.Path, cause)} }
+	block, err := batches.DecodeOutline(o.Data, layout)
+	if err != nil {
+		return nil, invalid(err)
+	}
+	if block.First != o.First {
+		return nil, invalid(fmt.Errorf("it begins with batch %d", block.First))
+	}
+	return block, block.SetPrograms(func(name batches.Hash) (string, error) {
+		if text, isKept := p.byName[name]; isKept {
+			return text, nil
+		}
+		data, err := from.program(ctx, name)
+		switch text := string(data); {
+		case err != nil:
+			return "", err
+		case text == "":
+			return "", invalid(fmt.Errorf("its program %x is missing", name))
+		case batches.HashOfProgram(text) != name:
+			return "", invalid(fmt.Errorf("its program %x does not match its hash", name))
+		default:
+			p.keep(name, text)
+			return text, nil
+		}
+	})
+}
+
+// keep adds a program, in place of random others if there is no room.
+func (p *programs) keep(name batches.Hash, text string) {
+	if p.byName == nil {
+		p.byName = map[batches.Hash]string{}
+	}
+	p.bytes += len(text)
+	for other, otherText := range p.byName {
+		if p.bytes <= keptProgramBytes {
+			break
+		}
+		p.bytes -= len(otherText)
+		delete(p.byName, other)
+	}
+	p.byName[name] = text
+}
