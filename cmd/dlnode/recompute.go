@@ -169,7 +169,7 @@ func (r *recompute) replay(ctx context.Context, b base, to uint64, note string) 
 func keptBatches(checkpoints string, t *step.Task) step.Feed {
 	store, layout := inbox.NewStore(checkpoints), t.FeedLayout()
 	return func(number uint64) (*batches.Batch, error) {
-		batch, err := store.Batch(context.Background(), number, layout)
+		batch, err := store.Batch(number, layout)
 		if errors.Is(err, fs.ErrNotExist) {
 			const text = "batch %d is not in the feed. A feed keeps only the batches after a recent checkpoint of an " +
 				"unfinished run, so no other steps can be recomputed"

@@ -199,7 +199,8 @@ func (s *Store) program(_ context.Context, name batches.Hash) ([]byte, error) {
 
 // Batch returns a batch with all its parts, without waiting for it. The error wraps fs.ErrNotExist if the store lacks
 // it.
-func (s *Store) Batch(ctx context.Context, number uint64, layout *batches.Layout) (*batches.Batch, error) {
+func (s *Store) Batch(number uint64, layout *batches.Layout) (*batches.Batch, error) {
+	ctx := context.Background() // a store needs one only to wait
 	o, err := s.find(number)
 	if err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ func fedWorkloads(t *testing.T) []*Workload {
 }
 
 // pooledWorkloads returns workloads whose updates pool the batches of a feed: programs with one and with two stages,
-// one with quantized gradients, and layers.
+// one with quantized gradients, and layers without and with rounds.
 func pooledWorkloads(t *testing.T) []*Workload {
 	t.Helper()
 	return []*Workload{
@@ -69,6 +69,7 @@ func pooledWorkloads(t *testing.T) []*Workload {
 		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 2, Coupled: true, Epochs: 10}),
 		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 4, Epochs: 14, More: "sync: {local_steps: 1}"}),
 		fedWorkload(t, testjobs.Fed{Training: true, Validation: true, Pooled: 3, Epochs: 12, Seed: 5}),
+		fedWorkload(t, testjobs.Fed{Training: true, Pooled: 2, LocalSteps: 2, Epochs: 16, Seed: 6}),
 	}
 }
 
