@@ -165,11 +165,12 @@ func (c *Cluster) noteCheckpoint(s *checkpoint.Snapshot) {
 // fedIDs returns the samples of a share of an attempt that consumes a batch. The judge has compared their sum with that
 // of the samples that were read.
 func (p *process) fedIDs(a *step.Attempt, r shard.Range) (ids []uint64) {
-	microbatches := step.FedMicrobatches(p.task, a)
+	microbatches, units := step.FedMicrobatches(p.task, a), step.Microbatches(p.task, a)
 	for place := r.Lo; place < r.Hi; place++ {
-		samples := microbatches[a.Unit(place)]
-		for i := samples.Lo; i < samples.Hi; i++ {
-			ids = append(ids, p.state().Feed.Samples+uint64(i))
+		for index := a.Unit(place); index < len(microbatches); index += units { // a unit of a round has several
+			for i := microbatches[index].Lo; i < microbatches[index].Hi; i++ {
+				ids = append(ids, p.state().Feed.Samples+uint64(i))
+			}
 		}
 	}
 	return ids
