@@ -84,7 +84,8 @@ func (b *bench) feed(ctx context.Context, t fedTrial) (w window, err error) {
 	t.hasClient = true
 	err = withMachines(t.model, b.dir, func(s *machines) error {
 		r := &fedRun{fedTrial: t, s: s, tails: map[string]*journal.Tail{}}
-		if err := r.start(ctx, s.nodeEnv(from)); err != nil {
+		const usualRounds = 0 // Python counts on their lengths
+		if err := r.start(ctx, s.nodeEnv(usualRounds)); err != nil {
 			return err
 		}
 		m := r.meter()

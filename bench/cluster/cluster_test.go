@@ -97,6 +97,13 @@ func TestAPauseCountsForTheNextUpdate(t *testing.T) {
 	}
 }
 
+func TestTheBatchesOfAValidationAreJoined(t *testing.T) {
+	at := func(n uint64) span { return span{change: change{kind: step.Evaluate, step: n}, took: ms} }
+	if all := validations([]span{at(8), at(8), at(8), at(16)}); len(all) != 2 || all[0].took != 3*ms {
+		t.Errorf("got %+v, want two validations, the first of 3ms", all)
+	}
+}
+
 func TestAMachineKeepsTheLargestShareOfAnUpdate(t *testing.T) {
 	for _, c := range []struct{ whole, want job.Batch }{
 		{job.Batch{Global: 32, Microbatch: 4}, job.Batch{Global: 12, Microbatch: 4}},

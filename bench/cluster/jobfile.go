@@ -68,6 +68,13 @@ func (f jobFile) endless(epochSteps int) jobFile {
 	return f.without("early_stopping").with("steps_per_epoch", epochSteps).with("epochs", 100_000)
 }
 
+// hasValidationArrays reports whether the job has validation samples of its own, as those of Keras programs do.
+func (f jobFile) hasValidationArrays() bool {
+	var data struct{ Arrays struct{ Validation string } }
+	node := f["data"]
+	return node.Decode(&data) == nil && data.Arrays.Validation != "" // other kinds of data may have another form
+}
+
 func (f jobFile) write(path string) error {
 	text, err := yaml.Marshal(f)
 	if err != nil {

@@ -127,7 +127,10 @@ func readFitJob(run string) (jobFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	absolute := strings.NewReplacer(`"path": "`, `"path": "`+run+"/", `"from": "`, `"from": "`+run+"/")
+	var pairs []string
+	for _, field := range []string{`"path": "`, `"validation": "`, `"from": "`} {
+		pairs = append(pairs, field, field+run+"/")
+	}
 	f := jobFile{}
-	return f, f.Set(absolute.Replace(string(text)))
+	return f, f.Set(strings.NewReplacer(pairs...).Replace(string(text)))
 }

@@ -80,7 +80,10 @@ func (p windowPlan) cut(t *timeline) (w window) {
 	all := t.spans()
 	w.warmUp = slices.DeleteFunc(spansOf(all, step.Update, 0), func(s span) bool { return s.step > p.shortFrom })
 	w.short = slices.DeleteFunc(spansOf(all, step.Update, p.shortFrom), func(s span) bool { return s.step > p.shortTo })
-	w.full, w.evaluations = spansOf(all, step.Update, p.fullFrom), spansOf(all, step.Evaluate, 0)
+	w.full, w.evaluations = spansOf(all, step.Update, p.fullFrom), validations(all)
+	if len(w.evaluations) > max(1, len(t.epochs)) { // the last is still running
+		w.evaluations = w.evaluations[:len(w.evaluations)-1]
+	}
 	for p.brief && len(w.full) > 0 && w.full[0].again { // the sums have not found their grids yet
 		w.warmUp, w.full = append(w.warmUp, w.full[0]), w.full[1:]
 	}
@@ -100,7 +103,7 @@ func (b *bench) plan(t *trial, warmUp, short int) (p windowPlan, err error) {
 	if j.Sync == nil || j.Sync.LocalSteps == 1 {
 		short = 0
 	}
-	p = windowPlan{evaluates: j.Validation != nil, brief: b.brief}
+	p = windowPlan{evaluates: j.Validation != nil || t.job.hasValidationArrays(), brief: b.brief}
 	p.shortFrom, p.shortTo = uint64(warmUp*first), uint64((warmUp+short)*first)
 	p.fullFrom = p.shortTo
 	if !t.apart {
@@ -110,10 +113,11 @@ func (b *bench) plan(t *trial, warmUp, short int) (p windowPlan, err error) {
 	if !p.evaluates {
 		epochSteps += 1000 * length
 	}
-	t.job, t.fullRoundsFrom, t.measuredFrom = t.job.endless(epochSteps), p.shortTo, p.fullFrom
+	t.job, t.measuredFrom = t.job.endless(epochSteps), p.fullFrom
+	t.fullRoundsFrom = p.shortTo / uint64(max(1, j.Batch.Pooled))
 	t.enough = func(l *timeline) bool {
 		w := p.cut(l)
-		return b.filled(t.model, w.full) && (!p.evaluates || len(w.evaluations) > 0)
+		return b.filled(t.model, w.full) && (!p.evaluates || len(w.evaluations) > 0 && len(l.epochs) > 0)
 	}
 	return p, nil
 }
@@ -166,7 +170,7 @@ func allTrained(m model, spans []span) error {
 }
 
 // alone measures one machine of speed 1. In a scale model all machines train apart at the same time, so that they
-// compete for this computer's caches and memory as they do in the cluster. Each validates only its share of the samples.
+// compete for this computer's caches and memory as they do in the cluster. Each validates only its share of a split.
 func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
 	if m.latency = 0; m.slow != 1 {
 		m.machines, m.slow = max(1, m.machines-1), 1
@@ -187,7 +191,9 @@ func (b *bench) alone(ctx context.Context, m model, f jobFile) (window, error) {
 	each := *b // the machines' windows are joined
 	each.updates = max(min(b.updates, 2), (b.updates+m.machines-1)/m.machines)
 	w, err := each.measure(ctx, trial{model: m, job: f, apart: true}, warmUpAlone, 0)
-	w.evaluation *= time.Duration(m.machines)
+	if j.Validation != nil {
+		w.evaluation *= time.Duration(m.machines)
+	}
 	return w, err
 }
 

@@ -80,6 +80,21 @@ func spansOf(all []span, kind step.Kind, after uint64) []span {
 	return slices.DeleteFunc(slices.Clone(all), func(s span) bool { return s.kind != kind || s.step <= after })
 }
 
+// validations returns a span for each validation, which may take several state changes. Failed attempts do not count.
+func validations(all []span) (joined []span) {
+	for _, s := range spansOf(all, step.Evaluate, 0) {
+		if s.again {
+			s.took = s.own
+		}
+		if n := len(joined); n > 0 && joined[n-1].step == s.step {
+			joined[n-1].took += s.took
+		} else {
+			joined = append(joined, s)
+		}
+	}
+	return joined
+}
+
 func total(spans []span) (steps uint64, took time.Duration) {
 	for _, s := range spans {
 		steps, took = steps+s.steps, took+s.took
@@ -138,9 +153,6 @@ func (c cost) excess(updates []span) time.Duration {
 // fit returns the cost by least squares. If all updates have as many steps, the overhead is counted as a part of these.
 func fit(updates, evaluations []span) (c cost) {
 	for _, e := range evaluations {
-		if e.again {
-			e.took = e.own
-		}
 		c.evaluation += e.took / time.Duration(len(evaluations))
 	}
 	steps, took := total(updates)
