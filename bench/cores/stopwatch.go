@@ -33,8 +33,8 @@ func (s *stopwatch) open(ctx context.Context, threads int) error {
 	}
 	s.runs = append(s.runs, run)
 	if s.Checkpoints != "" {
-		store := inbox.NewStore(s.Checkpoints)
-		step.SetFeed(run, func(n uint64) (*batches.Batch, error) { return store.Batch(n, s.task.FeedLayout()) })
+		store, layout := inbox.NewStore(s.Checkpoints), s.task.FeedLayout()
+		step.SetFeed(run, func(n uint64) (*batches.Batch, error) { return store.Batch(ctx, n, layout) })
 	}
 	first, err := run.Compute(ctx)
 	if s.Machines > 0 {
