@@ -29,7 +29,7 @@ const (
 	quantizedWireBits = 8.5
 
 	// For the same score, pooled batches need more samples than one machine: this share, times the logarithm of their
-	// number. Quantization and rounds multiply the samples again (docs/guides/sync.md).
+	// number. Quantization and rounds multiply the samples again.
 	pooledSamples    = 0.12
 	quantizedSamples = 1.1
 	samplesInRounds  = 1.6

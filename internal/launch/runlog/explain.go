@@ -23,7 +23,7 @@ type Summary struct {
 	Checkpoints int  // number of distinct ones
 	Shares      int  // how often the nodes' shares of a step changed
 	Virtual     bool // the nodes computed virtual workers, which Node.Microbatches counts
-	Rounds      bool // of several steps
+	Rounds      bool // some updates have several steps
 	Retries     Retries
 	Nodes       []Node
 }
@@ -279,7 +279,7 @@ func (s *Summary) writeTotals(w io.Writer) {
 	}
 	grouped := ""
 	if s.Rounds {
-		grouped = " in rounds"
+		grouped = " in rounds or pooled updates"
 	}
 	fmt.Fprintf(w, "steps        %d%s, usually %s apart; %s recomputed after failures\n", s.Steps, grouped, seconds(s.Interval), ui.Plural(recomputed, "state change"))
 	fmt.Fprintf(w, "retries      %d with larger exponents, %d for results that were not finite, %d for sums that did not match\n", s.Retries.Exponents, s.Retries.Nonfinite, s.Retries.Doubted)
