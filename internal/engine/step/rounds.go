@@ -194,7 +194,9 @@ func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch)
 }
 
 // update updates a virtual worker's parameters. gradient is a sum over the given number of samples, and is overwritten.
-func (r *rounds) update(parallel ParallelFor, rate float64, params, gradient, second []float32, samples int, age uint64) {
+func (r *rounds) update(
+	parallel ParallelFor, rate float64, params, gradient, second []float32, samples int, age uint64,
+) {
 	mean := func(lo, hi int) { kernel.Scale(gradient[lo:hi], gradient[lo:hi], 1/float32(samples)) }
 	byPieces := r.inner.ByPieces()
 	if !byPieces {
