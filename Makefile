@@ -32,7 +32,7 @@ RACED ?= $(RACED_CORE) ./internal/tests/chaos ./cmd/dlnode ./cmd/dlnode/internal
 	$(addprefix ./internal/format/,gguf pieces) \
 	$(addprefix ./internal/launch/,builds dispatch fleet host pipe runner supervise tuner ui) \
 	./internal/engine/traced $(addprefix ./internal/net/,bucket gate mutualtls) \
-	$(addprefix ./internal/node/,agent journal rendezvous startup swarm) \
+	$(addprefix ./internal/node/,agent inbox journal rendezvous startup swarm) \
 	$(addprefix ./internal/sys/,desktop files interrupt notify proc retry spool) \
 	$(addprefix ./internal/testutil/,rig watchdog) \
 	./internal/observe/samples ./observe/tensorboard ./internal/observe/web ./train ./train/traintest

@@ -34,7 +34,7 @@ func (s *stopwatch) open(ctx context.Context, threads int) error {
 	s.runs = append(s.runs, run)
 	if s.Checkpoints != "" {
 		store, layout := inbox.NewStore(s.Checkpoints), s.task.FeedLayout()
-		step.SetFeed(run, func(n uint64) (*batches.Batch, error) { return store.Batch(ctx, n, layout) })
+		step.SetFeed(run, func(n uint64) (*batches.Batch, error) { return store.Batch(n, layout) })
 	}
 	first, err := run.Compute(ctx)
 	if s.Machines > 0 {

@@ -107,11 +107,13 @@ func (p Part) keep(values [][]byte) error {
 			return fmt.Errorf("its tensor %d has a bool other than 0 and 1", k)
 		}
 	}
-	if last := len(values) - 1; b.layout.HasWeights {
+	if b.layout.HasWeights {
+		last := len(values) - 1
 		t := b.shapes[last].Type
 		for i := range len(values[last]) / t.Size() {
 			var w [1]float32
-			if readRow(w[:], values[last], t, i, 1); !(w[0] >= 0 && w[0] <= math.MaxFloat32) {
+			readRow(w[:], values[last], t, i, 1)
+			if !(w[0] >= 0 && w[0] <= math.MaxFloat32) {
 				const text = "the weight of sample %d is %v, want a finite number of at least 0"
 				return fmt.Errorf(text, p.Index*b.partSamples+i, w[0])
 			}

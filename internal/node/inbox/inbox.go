@@ -234,7 +234,8 @@ func (in *Inbox) partsAhead() (round []batches.Part) {
 		}
 		for _, p := range f.Parts(b) {
 			size := p.Bytes()
-			if ahead += size; !p.HasArrived() {
+			ahead += size
+			if !p.HasArrived() {
 				round, missing = append(round, p), missing+size
 			}
 		}

@@ -10,10 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/data/levels"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -54,12 +53,13 @@ func (s Source) program(ctx context.Context, name batches.Hash) ([]byte, error) 
 }
 
 func (s Source) values(ctx context.Context, pieces []piece) error {
-	requests, ctx := errgroup.WithContext(ctx)
-	requests.SetLimit(mostRequests)
-	for _, some := range group(pieces) {
-		requests.Go(func() error { return s.request(ctx, some) })
-	}
-	return requests.Wait()
+	requests := group(pieces)
+	return parallel.Workers(ctx, min(len(requests), mostRequests), func(ctx context.Context, rank int) (err error) {
+		for i := rank; err == nil && i < len(requests); i += mostRequests {
+			err = s.request(ctx, requests[i])
+		}
+		return err
+	})
 }
 
 // group distributes pieces over requests, and splits the long ones.

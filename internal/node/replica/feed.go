@@ -75,7 +75,8 @@ func (n *Node) endWait(now time.Time, v view.Name, err error) *batchWait {
 		n.emit(FeedCheckpoint{v, n.state.Transition})
 		return nil
 	}
-	if g.unfed = nil; err != nil {
+	g.unfed = nil
+	if err != nil {
 		n.Abort(now, err)
 		return nil
 	}

@@ -106,7 +106,8 @@ func (f feeder) Checkpoint(after uint64, done func()) (cancel func()) {
 		if !f.alive {
 			return true
 		}
-		if c.checks.saved(f.process, s, r); r.Err == nil {
+		c.checks.saved(f.process, s, r)
+		if r.Err == nil {
 			f.logf("copied the writer's checkpoint of version %d", s.Transition)
 			done()
 		}
