@@ -34,7 +34,8 @@ func (c *checker) feed(j *Job) {
 		c.check("feed", field.Check(isAbsent, "validation", true, "false, since the job has a validation set"))
 	}
 	c.check("feed",
-		field.Check(!f.Training || j.Sync == nil || j.Batch.Pooled > 0, "training", true, "false, since the job has sync"),
+		field.Check(!f.Training || j.Sync == nil || j.Batch.Pooled > 0, "training", true,
+			"false, since the job has sync"),
 		field.Check(j.Sync == nil || j.Sync.LocalSteps <= 1 || j.Batch.Pooled > 0, "validation", f.Validation,
 			"false with local steps"),
 		field.Check(!f.Training || j.Validation == nil, "training", true, "false, since the job has validation"))

@@ -138,11 +138,12 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"unknown nested field", with("batch: {steps: 3}\n"),
-			"job.yaml:10: batch.steps: unknown field (want global or microbatch)",
+			"job.yaml:10: batch.steps: unknown field (want global, microbatch, pooled, rate_factor or rate_warmup)",
 		},
 		{
 			"abbreviated field", with("batch:\n  micro: 3\n"),
-			"job.yaml:11: batch.micro: unknown field (want global or microbatch; did you mean microbatch?)",
+			"job.yaml:11: batch.micro: unknown field (want global, microbatch, pooled, rate_factor or rate_warmup; " +
+				"did you mean microbatch?)",
 		},
 		{
 			"given twice", with("loss: mse\n"),
@@ -190,7 +191,7 @@ func TestErrorsNameLineValueAndWhatIsAllowed(t *testing.T) {
 		},
 		{
 			"list for map", with("batch: [1]\n"),
-			"job.yaml:10: batch: a list (want a map of global, microbatch)",
+			"job.yaml:10: batch: a list (want a map of global, microbatch, pooled, rate_factor, rate_warmup)",
 		},
 		{
 			"infinite number", with("clip_norm: .inf\n"),

@@ -6,7 +6,6 @@ import dlnode.keras
 import keras
 import numpy as np
 import pytest
-import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, hash_of, regression, stack, tokens
 from dlnode.keras import TranslationError
 from dlnode.keras._versions import keras_release

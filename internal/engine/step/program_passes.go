@@ -53,8 +53,8 @@ func (p *programPasses) runner(w *worker) *traced.Runner {
 	return r
 }
 
-// stepOf returns the step of the microbatch that a worker has loaded. A spot check in another attempt than an update has
-// one of the first update, and only a pooled one may be short.
+// stepOf returns the step of the microbatch that a worker has loaded. A spot check in another attempt than an update
+// has one of the first update, and only a pooled one may be short.
 func (p *programPasses) stepOf(w *worker) *traced.Step {
 	switch a, mb := w.attempt, w.current.loaded; {
 	case mb.kind == a.Kind:

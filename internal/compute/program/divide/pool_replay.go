@@ -133,7 +133,8 @@ func (r *replay) apply(state map[value]value, batch int) {
 		op := r.from.Ops[i]
 		op.Args = slices.Clone(op.Args)
 		for k, arg := range op.Args {
-			if op.Args[k] = current(arg); !r.reads[arg] && r.gathered != nil {
+			op.Args[k] = current(arg)
+			if !r.reads[arg] && r.gathered != nil {
 				op.Args[k] = r.ofBatch(r.gathered[entry][k], batch)
 			}
 		}
