@@ -84,6 +84,9 @@ func (r *runResults) fetch(ctx context.Context, from host.Peer, saved host.Saved
 			return err
 		}
 	}
+	if saved.Newest > 0 && r.has(saved) { // the copy for a feed has been faster
+		return nil
+	}
 	path, copyErr := r.checkpoints(from, show).Newest(ctx, r.local().Version+1, saved.Newest)
 	if path == "" {
 		return copyErr
