@@ -86,6 +86,9 @@ func (p *process) fits(a *step.Attempt, element int, g float32) bool {
 	if s := p.task.Job.Sync; s != nil && s.LocalSteps > 1 { // the range is that of a round's update, not of a gradient
 		return true
 	}
+	if a.Kind != step.Update { // its spot checks are not summed, so they have no range
+		return true
+	}
 	field := math.Float32bits(g) >> 23 & 0xff
 	for i, window := range step.SumWindows(p.task) {
 		if element < window.Hi {
