@@ -55,7 +55,7 @@ func PlanBatch(ctx context.Context, t *task.Task, c Cluster) (BatchPlan, error) 
 	if err != nil {
 		return BatchPlan{}, err
 	}
-	step, may := stepOfLayers(t, w), scopeOfLayers(j, w)
+	step, may := stepOfLayers(t, w), scopeOfLayers(j, w, t.Model.InputLen()+t.Model.TargetLen())
 	switch {
 	case c.Machines == 1:
 		p := planForOne(t, normalizes)

@@ -22,13 +22,21 @@ type scope struct {
 	mayRound    bool
 	epochSteps  int // the user's batches in an epoch; needed only for rounds, like epochs
 	epochs      int
+	fedBytes    int64 // of a batch of the feed; 0 for stored data
 }
 
 // scopeOfLayers returns the scope of a job that has the user's batch.
-func scopeOfLayers(j *job.Job, w Work) scope {
+func scopeOfLayers(j *job.Job, w Work, sampleValues int) scope {
 	steps := cmp.Or(j.StepsPerEpoch, (w.trainingSamples(j)+j.Batch.Global-1)/j.Batch.Global)
-	return scope{mayQuantize: true, mayRound: allowsRounds(j, w), epochSteps: steps, epochs: j.Epochs}
+	may := scope{mayQuantize: true, mayRound: allowsRounds(j, w), epochSteps: steps, epochs: j.Epochs}
+	if j.Feed != nil && j.Feed.Training {
+		may.fedBytes = 4 * int64(j.Batch.Global) * int64(sampleValues)
+	}
+	return may
 }
+
+// mostRoundBytes bounds the fed batches of a round. A lone node holds them all, and those of the next round.
+const mostRoundBytes = 1 << 30
 
 // planPooled returns the plan in which each machine takes a whole batch of the user. Of exact steps, quantized steps
 // and rounds, it has the one that reaches a score soonest. Each needs more samples than the one before. So it
@@ -48,6 +56,9 @@ func planPooled(s userStep, may scope, machines int, link Link) BatchPlan {
 		consider(exact.synced(1, 0))
 	}
 	length := min(epochSteps, longestRoundOn(link)) // a pooled round ends with its epoch
+	if may.fedBytes > 0 {
+		length = int(min(int64(length), mostRoundBytes/may.fedBytes/int64(machines)))
+	}
 	if may.mayQuantize && may.mayRound && length >= fewestLocalSteps && s.fillsLink(exact.synced(1, 0)) {
 		consider(exact.synced(length, machines))
 	}

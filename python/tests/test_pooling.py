@@ -183,10 +183,12 @@ class Teacher(keras.Model):  # type: ignore[misc]
         self.student.build((None, 3))
         self.average = self.add_weight((3, 1), "zeros", trainable=False)
         self.temperature = self.add_weight((), "ones", trainable=False)
+        self.calls = self.add_weight((), "zeros", "int32", trainable=False)
 
     def call(self, x: Any) -> Any:
         self.average.assign(0.9 * self.average + 0.1 * self.student.kernel)
-        self.temperature.assign(ops.maximum(0.8 * self.temperature, 0.1))
+        self.calls.assign_add(1)
+        self.temperature.assign(ops.where(self.calls % 3 == 0, 0.8, 1.0) * self.temperature)
         return self.student(x) / self.temperature
 
 
@@ -195,7 +197,7 @@ def test_variables_that_advance_by_themselves_count_batches() -> None:
     model.compile(optimizers.SGD(0.0), "mse")
     model(floats(1, 3))
     fit(model, *samples(5 * BATCH), BATCH, **FAST_LINK)
-    np.testing.assert_allclose(flat([model.temperature]), 0.8**6, rtol=1e-5)
+    np.testing.assert_allclose(flat([model.temperature, model.calls]), [0.8**2, 6], rtol=1e-5)
     np.testing.assert_allclose(flat([model.average]), (1 - 0.9**6) * flat([model.student.kernel]), rtol=1e-5)
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from dlnode._json import Json
 from dlnode._messages import say
+from dlnode._run._child import ProgramError
 from dlnode._run._process import Placement, query
 from dlnode._run._workspace import Run
 from dlnode.keras._arguments import Epochs, Sizing
@@ -50,8 +51,12 @@ def little_gain(plan: Json, run: Path, placement: Placement, sizing: Sizing) -> 
     if not placement.is_remote or placement.size == 1:
         return ""
     if sizing.machines > 1:  # the plan of an earlier release has its forecast in a note
-        return _describe_gain(plan, plan["nodes"]) if "gain" in plan else ""
-    return _describe_gain(query(run, "job", "plan", "job.yaml", f"--nodes={placement.size}"), placement.size)
+        return _describe_gain(plan, plan["nodes"]) if "gain" in plan and placement.size >= plan["nodes"] else ""
+    try:
+        forecast = query(run, "job", "plan", "job.yaml", f"--nodes={placement.size}")
+    except ProgramError as error:  # the hosts may have room for what this machine cannot open
+        return f"the gain of the machines cannot be forecast here: {error}"
+    return _describe_gain(forecast, placement.size)
 
 
 def _describe_gain(forecast: Json, machines: int) -> str:

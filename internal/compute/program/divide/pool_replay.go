@@ -61,16 +61,23 @@ func (p *pooler) replayMetrics(metrics []int, next []value, reads []bool) bool {
 	return r.gatherOperands() && r.repeat(next)
 }
 
-// replayWeights sets the next values of some weights that are equal for all batches, and reports whether it could. What
-// they do to the gradients is not repeated.
-func (p *pooler) replayWeights(weights []int, next []value) bool {
-	reads := make([]bool, len(p.from.shapes))
-	for _, i := range weights {
+// replayWeights sets the next values of some weights that are equal for all batches, and reports whether it could. They
+// see the counters of each batch. What they do to the gradients is not repeated.
+func (p *pooler) replayWeights(weights, counters []int, next []value) bool {
+	all, reads := slices.Concat(weights, counters), make([]bool, len(p.from.shapes))
+	for _, i := range all {
 		reads[i] = true
 	}
 	p.propagate(reads, func(v value) bool { return p.to.sites[p.own[v]] == shared })
-	weights = slices.DeleteFunc(weights, func(i int) bool { return !reads[p.from.Outputs[i]] })
-	return p.newReplay(weights, reads).repeat(next)
+	all = slices.DeleteFunc(all, func(i int) bool { return !reads[p.from.Outputs[i]] })
+	replayed := slices.Clone(next)
+	if !p.newReplay(all, reads).repeat(replayed) {
+		return false
+	}
+	for _, i := range weights { // a counter keeps its sum, whose terms may be the sizes of the batches
+		next[i] = replayed[i]
+	}
+	return true
 }
 
 // gatherOperands sets gathered, and reports whether that is small. It includes constants, such as the batch's size.

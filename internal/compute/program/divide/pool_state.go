@@ -27,7 +27,7 @@ func (p *pooler) nextState() ([]value, error) {
 	sums, readsMetric := p.findSums(), p.dependents(func(i int) bool { return p.State[i].Role == program.Metric })
 	isOptimized := p.optimizedValues()
 	next := make([]value, len(p.State))
-	var metrics, weights []int // that are replayed
+	var metrics, weights, counters []int // that are replayed; counters only beside weights, which may read them
 	for i, v := range p.State {
 		old, output := value(i), p.from.Outputs[i]
 		own := p.own[output]
@@ -43,6 +43,9 @@ func (p *pooler) nextState() ([]value, error) {
 			return nil, p.noRule(i, "it may be the state of a generator, which would give all batches the same numbers")
 		case isSum:
 			next[i] = p.accumulated(old, terms, v.Name)
+			if isSharedWeight {
+				counters = append(counters, i)
+			}
 		case v.Role == program.Metric && readsMetric[output]:
 			metrics = append(metrics, i)
 		case isSharedWeight:
@@ -58,7 +61,7 @@ func (p *pooler) nextState() ([]value, error) {
 	if metrics != nil && !p.replayMetrics(metrics, next, readsMetric) {
 		return nil, p.noRule(metrics[0], "it is a metric that is no sum, and it needs too much of each batch")
 	}
-	if weights != nil && !p.replayWeights(slices.Clone(weights), next) {
+	if weights != nil && !p.replayWeights(weights, counters, next) {
 		return nil, p.noRule(weights[0], "its change has too many operations to be repeated for each batch")
 	}
 	return next, nil

@@ -52,7 +52,8 @@ class BatchLogs:
         The first batch of an epoch is always needed, since a stop in `on_epoch_begin` takes effect after it.
         """
         for log in logs:
-            is_first = self._first_batch(log) < self.period and not log.get("validation")
+            may_be_first = self._first_batch(log) < self.period or self.t.has_rounds
+            is_first = may_be_first and not log.get("validation")
             if (self.callbacks or is_first) and log["transition"] > self.newest:
                 self.newest = log["transition"]
                 self.queue.append(log)

@@ -69,7 +69,7 @@ class Jobs:
             job["batch"]["microbatch"] = min(sizing.microbatch, epochs.batch_size)
         plan = t.plan(job, sizing, self.workspace.scratch)
         job |= {name: plan[name] for name in ("batch", "sync") if name in plan}
-        t.local_steps = plan.get("sync", {}).get("local_steps", 1)
+        t.local_steps = _local_steps(job)
         t.epochs = replace(epochs, batch_size=plan["batch"]["global"])
         if epochs.steps:
             job["steps_per_epoch"] = t.epochs.steps = math.ceil(epochs.steps / t.epochs.growth)
@@ -197,6 +197,10 @@ class Jobs:
         return self.workspace.add(directory, planned.key, step, version=t.version, converter=converter, given=given)
 
 
+def _local_steps(job: Json) -> int:
+    return int(job.get("sync", {}).get("local_steps", 1))
+
+
 def _checkpoint_section(t: Converted, has_kept_history: bool) -> Json:
     """The states may have a short history only if Python has got those of all earlier epochs."""
     has_states = t.callbacks.needs_weights
@@ -207,6 +211,7 @@ def _prepare(run: Run, t: Converted) -> None:
     """Adapt a stored run and the callbacks to each other. The observers may have changed since it began."""
     job, callbacks = run.path / "job.yaml", t.callbacks
     t.resume(run)
+    t.local_steps = _local_steps(_job_file.read(job))
     callbacks.stops_in_python = bool(callbacks.stopping) and "early_stopping" not in _job_file.read(job)
     _loading.write_places(run.path, t)
     if not run.result:

@@ -260,13 +260,16 @@ class Translation(Converted):
         return _plan.plan(self, job, sizing, directory)
 
     def key(self, job: Json, sizing: Sizing) -> str:
+        if self.pooling:  # the plan may differ in another process or release, and a run keeps its own
+            batch = [self.pooled_batches, None if self.epochs.is_fed else job["batch"]["global"]]
+            job = job | {"batch": batch, "sync": sizing.link_flag, "optimizer": self.fields["optimizer"]}
         identity = self.starting_at(job, 0, _private.global_seed())
         identity |= {"initial_epoch": self.epochs.numbers.start, "checkpoint": None}
         del identity["keras_backend"]  # a run continues with the formulas with which it began
         if "feed" in identity:  # the sizes of the first batches may be random
             identity["feed"] = self.request.fed_kinds
-        if self.epochs.is_fed:
-            identity["batch"] = [self.pooled_batches] if self.pooling else sizing.microbatch
+        if self.epochs.is_fed and not self.pooling:
+            identity["batch"] = sizing.microbatch
         return hashlib.sha256(_job_file.encode(identity).encode()).hexdigest()
 
     def as_of(self, version: int) -> Converted | None:

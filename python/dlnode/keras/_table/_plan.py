@@ -29,16 +29,18 @@ def plan(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
 
 
 def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directory: Path) -> Json:
-    """Return the plan for whole batches, and adapt the job to it. A local step is the program's own, and needs none."""
+    """Return the plan for whole batches, and adapt the job to it. A local step keeps the program's own rate."""
     question = job | t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
     fed = t.training.fed  # if its epochs have an unknown length, the plan has no rounds
     question["steps_per_epoch"] = (t.epochs.steps or fed.reader.steps or 0) if fed else t.epochs.ends()[0]
+    if fed:
+        question["feed"] = {"training": True, "largest_batch": job["batch"]["global"]}
     answer = ask(t, directory, question, "plan", "--pooled", f"--machines={pooling.batches}", sizing.link_flag)
     answer["notes"].insert(0, pooling.describe(answer, [t.optimizer]))
+    job["model"] = [_with_momentum(layer, pooling) for layer in job["model"]]
     if answer.get("sync", {}).get("local_steps", 1) > 1:
         return answer
     answer["batch"] |= {"rate_factor": pooling.rate_factor(t.optimizer), "rate_warmup": pooling.warmup(t.optimizer)}
-    job["model"] = [_with_momentum(layer, pooling) for layer in job["model"]]
     if decay := pooling.weight_decay(t.optimizer):
         job["optimizer"] = {kind: fields | {"weight_decay": decay} for kind, fields in job["optimizer"].items()}
     return answer

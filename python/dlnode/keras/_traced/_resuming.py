@@ -64,7 +64,7 @@ def _arguments(t: Tracing, job: Json, sizing: Sizing, step: int) -> Json:
         "initial_epoch": t.epochs.numbers.start,
         "microbatch": sizing.microbatch,
         "pooled": t.pooled_batches,
-        "link": sizing.link,
+        "link": sizing.link_flag,
     }
     return dict(json.loads(_job_file.encode(arguments)))
 
