@@ -22,7 +22,7 @@ func (a *agent) openFeed() replica.Feeder {
 	if !a.task.HasFeed() {
 		return nil
 	}
-	cfg := inbox.Config{Checkpoints: a.cfg.Checkpoints, Peers: a.feedSources, Log: a.log}
+	cfg := inbox.Config{Checkpoints: a.cfg.Checkpoints, IsGuest: a.cfg.Joined != nil, Peers: a.feedSources, Log: a.log}
 	a.inbox = inbox.New(cfg, a.task.FeedLayout())
 	a.calls.Go(func() { a.inbox.Run(a.ctx) })
 	return feeder{a}

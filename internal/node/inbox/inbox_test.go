@@ -81,7 +81,11 @@ func writePhotos(t *testing.T) (writer, program.Tensor) {
 
 // open returns a running inbox.
 func open(t *testing.T, checkpoints string, peers ...Source) *Inbox {
-	cfg := Config{Checkpoints: checkpoints, Peers: func() []Source { return peers }, Log: slog.New(slog.DiscardHandler)}
+	return openWith(t, Config{Checkpoints: checkpoints}, peers...)
+}
+
+func openWith(t *testing.T, cfg Config, peers ...Source) *Inbox {
+	cfg.Peers, cfg.Log = func() []Source { return peers }, slog.New(slog.DiscardHandler)
 	in := New(cfg, layout)
 	var running sync.WaitGroup
 	running.Go(func() { in.Run(t.Context()) })
@@ -95,7 +99,7 @@ func openHost(t *testing.T, client Source, peers ...Source) *Inbox {
 	must(t, err)
 	checkpoints := t.TempDir()
 	must(t, relay.Offer(checkpoints))
-	return open(t, checkpoints, peers...)
+	return openWith(t, Config{Checkpoints: checkpoints, IsGuest: true}, peers...)
 }
 
 // get returns a batch with the parts of a forecast.
@@ -203,14 +207,17 @@ func TestANodeWithoutItsClientAsksTheOthers(t *testing.T) {
 	}
 }
 
-func TestTheCopiesOfAnEarlierReleaseAreIgnored(t *testing.T) {
+func TestAGuestIgnoresTheBlocksInItsOwnDirectory(t *testing.T) {
 	t.Parallel()
 	w, _ := writePhotos(t)
 	old := newWriter(t)
 	old.write(t, 0, []byte("corrupt"))
-	must(t, os.WriteFile(filepath.Join(old.dir, "mirrored"), nil, 0o600))
-	_, err := get(t.Context(), open(t, old.checkpoints, w.Answer), 0, whole)
+	guest := openWith(t, Config{Checkpoints: old.checkpoints, IsGuest: true}, w.Answer)
+	_, err := get(t.Context(), guest, 0, whole)
 	must(t, err)
+	if answer, err := guest.Answer(t.Context(), askOutlines+"0"); err == nil {
+		t.Errorf("the guest passes on %q", answer)
+	}
 }
 
 func TestACorruptCopyIsCopiedAgain(t *testing.T) {

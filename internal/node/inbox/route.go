@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +17,8 @@ import (
 // Config describes the node of an Inbox.
 type Config struct {
 	Checkpoints string // its directory
+	// IsGuest is true for the node of a host or of "dlnode join". No writer uses its directory, whatever that contains.
+	IsGuest bool
 	// Peers returns a Source for the [Inbox.Answer] of each other node, in the order in which to try them.
 	Peers func() []Source
 	Log   *slog.Logger
@@ -25,7 +26,7 @@ type Config struct {
 
 // A route finds the shortest way to the writer's files. It is safe for concurrent use.
 type route struct {
-	store *Store
+	store *Store // nil for a guest
 	relay *relayClient
 	peers func() []Source
 	log   *slog.Logger
@@ -36,7 +37,10 @@ type route struct {
 }
 
 func newRoute(cfg Config) *route {
-	r := &route{store: NewStore(cfg.Checkpoints), relay: newRelayClient(cfg.Checkpoints), peers: cfg.Peers}
+	r := &route{relay: newRelayClient(cfg.Checkpoints), peers: cfg.Peers}
+	if !cfg.IsGuest {
+		r.store = NewStore(cfg.Checkpoints)
+	}
 	r.log, r.flush = repeat.Logger(cfg.Log)
 	return r
 }
@@ -46,11 +50,8 @@ func (r *route) close() {
 	r.flush()
 }
 
-// isWithWriter reports whether the writer's store is on this machine. A run of an earlier release may have left a
-// store with copies instead, which has a mark.
-func (r *route) isWithWriter() bool {
-	return files.Exists(r.store.dir) && !files.Exists(filepath.Join(r.store.dir, "mirrored")) && !r.relay.isOffered()
-}
+// isWithWriter reports whether the writer's store is in the node's directory.
+func (r *route) isWithWriter() bool { return r.store != nil && files.Exists(r.store.dir) }
 
 // Answer passes on the request of another node. It asks no third node, so no request goes in a circle.
 func (r *route) Answer(ctx context.Context, request string) ([]byte, error) {
