@@ -44,6 +44,10 @@ const (
 	batchesAhead = 256
 )
 
+// largestPartAhead limits the bytes of a part that is read ahead. A head only declares that size, so a larger part gets
+// its memory once the node has accepted the batch and asks for the part.
+const largestPartAhead = 256 << 20
+
 // New returns the inbox of a node. The caller calls Run.
 func New(cfg Config, layout *batches.Layout) *Inbox {
 	return &Inbox{route: newRoute(cfg), layout: layout}
@@ -207,7 +211,7 @@ func (in *Inbox) loadParts(ctx context.Context) bool {
 	d := in.demand
 	parts := d.missing()
 	if len(parts) == 0 {
-		d, parts = nil, in.partsAhead()
+		d, parts = nil, in.partsAhead(largestPartAhead)
 	}
 	in.mu.Unlock()
 	if len(parts) == 0 {
@@ -224,8 +228,9 @@ func (in *Inbox) loadParts(ctx context.Context) bool {
 	return true
 }
 
-// partsAhead returns the next round of missing parts of the forecast. The caller holds the lock.
-func (in *Inbox) partsAhead() (round []batches.Part) {
+// partsAhead returns the next round of missing parts of the forecast, without those of more than largest bytes. The
+// caller holds the lock.
+func (in *Inbox) partsAhead(largest int64) (round []batches.Part) {
 	var ahead, missing int64 // bytes
 	f := in.forecast
 	for i, b := range in.queue {
@@ -235,7 +240,7 @@ func (in *Inbox) partsAhead() (round []batches.Part) {
 		for _, p := range f.Parts(b) {
 			size := p.Bytes()
 			ahead += size
-			if !p.HasArrived() {
+			if !p.HasArrived() && size <= largest {
 				round, missing = append(round, p), missing+size
 			}
 		}

@@ -196,6 +196,19 @@ func TestPartsArriveBeforeTheNodeAsksForThem(t *testing.T) {
 	}))
 }
 
+func TestLargePartsAreNotReadAhead(t *testing.T) {
+	t.Parallel()
+	w, _ := writePhotos(t)
+	in := &Inbox{layout: layout, forecast: whole}
+	var err error
+	in.queue, err = in.readHeads(t.Context(), w.Store, 0)
+	must(t, err)
+	size := in.queue[0].Parts(0, 1)[0].Bytes()
+	if within, above := len(in.partsAhead(size)), len(in.partsAhead(size-1)); within == 0 || above > 0 {
+		t.Errorf("it reads ahead %d parts within the limit, and %d above the limit", within, above)
+	}
+}
+
 func TestANodeWithoutItsClientAsksTheOthers(t *testing.T) {
 	t.Parallel()
 	w, _ := writePhotos(t)
