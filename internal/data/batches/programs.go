@@ -9,14 +9,19 @@ import "crypto/sha256"
 func HashOfProgram(text string) Hash { return sha256.Sum256([]byte(text)) }
 
 // SetPrograms completes the labels of a block, given a function that returns the verified program with a name.
-func (b *Block) SetPrograms(read func(name Hash) (string, error)) (err error) {
+func (b *Block) SetPrograms(read func(name Hash) (string, error)) error {
 	for _, batch := range b.batches {
-		if batch.programHash == nil {
-			continue
-		}
-		if batch.Program, err = read(*batch.programHash); err != nil {
+		if err := batch.SetProgram(read); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// SetProgram is like [Block.SetPrograms], for one batch.
+func (b *Batch) SetProgram(read func(name Hash) (string, error)) (err error) {
+	if b.programHash != nil {
+		b.Program, err = read(*b.programHash)
+	}
+	return err
 }

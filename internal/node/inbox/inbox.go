@@ -158,7 +158,9 @@ func (in *Inbox) loadHeads(ctx context.Context) bool {
 	}
 	var heads []*batches.Batch
 	err := in.try(ctx, func(from origin) (err error) {
-		heads, err = in.readHeads(ctx, from, number)
+		if heads, err = in.readHeads(ctx, from, number); heads != nil {
+			return nil // the next call begins with the batch that has failed
+		}
 		return err
 	})
 	in.mu.Lock()
@@ -182,26 +184,32 @@ func (in *Inbox) nextHead() (number uint64, isNeeded bool) {
 	return in.wanted + uint64(len(in.queue)), isShort && in.failure == nil && in.forecast != batches.Forecast{}
 }
 
-// readHeads returns some consecutive batches from a number on, or none if the writer has not got there. It ends before
-// an invalid block, unless that is the first.
+// readHeads returns some consecutive batches from a number on, or none if the writer has not got there. It ends once it
+// has copied bytesAhead of programs, since each batch keeps its program in memory. It also ends before an error, and
+// returns the batches so far with that error.
 func (in *Inbox) readHeads(ctx context.Context, from origin, number uint64) (heads []*batches.Batch, err error) {
 	outlines, err := from.outlines(ctx, number)
+	enough := in.programs.copied + bytesAhead
 	for _, o := range outlines {
-		var block *batches.Block
-		if block, err = in.programs.decode(ctx, from, o, in.layout); err == nil && !block.Has(number) {
-			err = fmt.Errorf("got %s for batch %d", o.Path, number)
-		}
+		block, err := o.decode(in.layout)
 		if err != nil {
-			break
+			return heads, err
+		}
+		if !block.Has(number) {
+			return heads, fmt.Errorf("got %s for batch %d", o.Path, number)
 		}
 		for ; number < block.End; number++ {
-			heads = append(heads, block.Batch(number))
+			b := block.Batch(number)
+			if err := in.programs.complete(ctx, from, o, b); err != nil {
+				return heads, err
+			}
+			heads = append(heads, b)
+			if in.programs.copied >= enough {
+				return heads, nil
+			}
 		}
 	}
-	if heads != nil {
-		return heads, nil
-	}
-	return nil, err
+	return heads, err
 }
 
 // loadParts reads the parts that the node waits for, or else the next ones of its forecast. It reports whether any were

@@ -209,6 +209,32 @@ func TestLargePartsAreNotReadAhead(t *testing.T) {
 	}
 }
 
+func TestHeadsAreReadWithABoundedAmountOfPrograms(t *testing.T) {
+	t.Parallel()
+	const count = 5
+	w, x := newWriter(t), program.NewTensor(program.Float32.Of(1, 1))
+	step := func(number uint64) string { return strings.Repeat(fmt.Sprint(number), bytesAhead/2) }
+	block := batches.Header{End: count, HasTensors: true}.Encode()
+	var hash batches.Hash
+	for number := range uint64(count) {
+		text := step(number)
+		must(t, os.WriteFile(w.programPath(batches.HashOfProgram(text)), []byte(text), 0o600))
+		var batch []byte
+		batch, hash = batches.EncodeTensors(hash, batches.Label{Samples: 1, Program: text}, 1, x)
+		block = append(block, batch...)
+	}
+	w.write(t, 0, block)
+	if heads, err := (&Inbox{layout: layout}).readHeads(t.Context(), w.Store, 0); err != nil || len(heads) != 2 {
+		t.Errorf("got %d heads and the error %v, want 2 heads", len(heads), err)
+	}
+	in := open(t, w.checkpoints)
+	for number := range uint64(count) {
+		if b, err := get(t.Context(), in, number, whole); err != nil || b.Program != step(number) {
+			t.Errorf("batch %d lacks its program: %v", number, err)
+		}
+	}
+}
+
 func TestANodeWithoutItsClientAsksTheOthers(t *testing.T) {
 	t.Parallel()
 	w, _ := writePhotos(t)

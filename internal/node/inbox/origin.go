@@ -28,6 +28,22 @@ type piece struct {
 // An invalidError reports that what an origin has returned is corrupt, or does not suit the job.
 type invalidError struct{ error }
 
+func (o outline) invalid(cause error) error {
+	return invalidError{fmt.Errorf("%s is invalid: %w", o.Path, cause)}
+}
+
+// decode verifies an outline. The batches of the result lack their programs.
+func (o outline) decode(layout *batches.Layout) (*batches.Block, error) {
+	block, err := batches.DecodeOutline(o.Data, layout)
+	if err != nil {
+		return nil, o.invalid(err)
+	}
+	if block.First != o.First {
+		return nil, o.invalid(fmt.Errorf("it begins with batch %d", block.First))
+	}
+	return block, nil
+}
+
 // fill reads some parts, and adds them to their batches once they are verified.
 func fill(ctx context.Context, from origin, parts []batches.Part) error {
 	var pieces []piece
@@ -52,23 +68,16 @@ func fill(ctx context.Context, from origin, parts []batches.Part) error {
 // programs keeps the programs that batches have named, so that each is copied about once.
 type programs struct {
 	byName map[batches.Hash]string
-	bytes  int
+	bytes  int   // of the programs in byName
+	copied int64 // bytes of all programs that were ever added
 }
 
 // keptProgramBytes limits their memory, since a feed may have any number of programs.
 const keptProgramBytes = 64 << 20
 
-// decode verifies an outline, and gives its batches their programs.
-func (p *programs) decode(ctx context.Context, from origin, o outline, layout *batches.Layout) (*batches.Block, error) {
-	invalid := func(cause error) error { return invalidError{fmt.Errorf("%s is invalid: %w", o.Path, cause)} }
-	block, err := batches.DecodeOutline(o.Data, layout)
-	if err != nil {
-		return nil, invalid(err)
-	}
-	if block.First != o.First {
-		return nil, invalid(fmt.Errorf("it begins with batch %d", block.First))
-	}
-	return block, block.SetPrograms(func(name batches.Hash) (string, error) {
+// complete gives its program to a batch of an outline.
+func (p *programs) complete(ctx context.Context, from origin, o outline, b *batches.Batch) error {
+	return b.SetProgram(func(name batches.Hash) (string, error) {
 		if text, isKept := p.byName[name]; isKept {
 			return text, nil
 		}
@@ -77,9 +86,9 @@ func (p *programs) decode(ctx context.Context, from origin, o outline, layout *b
 		case err != nil:
 			return "", err
 		case text == "":
-			return "", invalid(fmt.Errorf("its program %x is missing", name))
+			return "", o.invalid(fmt.Errorf("its program %x is missing", name))
 		case batches.HashOfProgram(text) != name:
-			return "", invalid(fmt.Errorf("its program %x does not match its hash", name))
+			return "", o.invalid(fmt.Errorf("its program %x does not match its hash", name))
 		default:
 			p.keep(name, text)
 			return text, nil
@@ -93,6 +102,7 @@ func (p *programs) keep(name batches.Hash, text string) {
 		p.byName = map[batches.Hash]string{}
 	}
 	p.bytes += len(text)
+	p.copied += int64(len(text))
 	for other, otherText := range p.byName {
 		if p.bytes <= keptProgramBytes {
 			break

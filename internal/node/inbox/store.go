@@ -205,11 +205,14 @@ func (s *Store) Batch(number uint64, layout *batches.Layout) (*batches.Batch, er
 	if err != nil {
 		return nil, err
 	}
-	block, err := new(programs).decode(ctx, s, o, layout)
+	block, err := o.decode(layout)
 	if err != nil {
 		return nil, err
 	}
 	b := block.Batch(number)
+	if err := new(programs).complete(ctx, s, o, b); err != nil {
+		return nil, err
+	}
 	if err = fill(ctx, s, batches.Missing(b.Parts(0, b.Samples))); errors.Is(err, batches.ErrDeleted) {
 		err = fs.ErrNotExist
 	}
