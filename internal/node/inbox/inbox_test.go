@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/data/batches"
@@ -374,5 +376,58 @@ func TestARelayAndItsNodeRejectThoseWhoHaveNotReadItsFile(t *testing.T) {
 	defer node.client.CloseIdleConnections()
 	if data, err := node.ask(t.Context(), ""); err == nil {
 		t.Errorf("the node has accepted %q", data)
+	}
+}
+
+// openRelay returns a relay to a client, and a node's end of that relay.
+func openRelay(t *testing.T, client Source) (*Relay, *relayClient) {
+	relay, err := NewRelay(t.Context(), client)
+	must(t, err)
+	checkpoints := t.TempDir()
+	must(t, relay.Offer(checkpoints))
+	node := newRelayClient(checkpoints)
+	t.Cleanup(node.client.CloseIdleConnections)
+	return relay, node
+}
+
+func TestARelayLimitsOnlyTheConnectionsWithoutAToken(t *testing.T) {
+	t.Parallel()
+	const allowed = 256 // by package gate
+	asked, mayAnswer, answered := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	relay, node := openRelay(t, func(context.Context, string) ([]byte, error) {
+		close(asked)
+		<-mayAnswer
+		return nil, nil
+	})
+	go func() {
+		_, err := node.ask(t.Context(), "")
+		answered <- err
+	}()
+	<-asked
+
+	silent := make([]net.Conn, allowed+1)
+	for i := range silent {
+		var err error
+		silent[i], err = net.Dial("tcp", fmt.Sprint("127.0.0.1:", relay.Port))
+		must(t, err)
+		defer silent[i].Close()
+	}
+	must(t, silent[0].SetReadDeadline(time.Now().Add(relayHeaderLimit/2)))
+	if _, err := silent[0].Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the oldest silent connection is still open")
+	}
+	close(mayAnswer)
+	must(t, <-answered)
+}
+
+func TestARequestToARelayEndsWithoutAnAnswer(t *testing.T) {
+	t.Parallel()
+	_, node := openRelay(t, func(ctx context.Context, _ string) ([]byte, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	})
+	_, err := node.askWithin(t.Context(), "", 10*time.Millisecond)
+	if err == nil || !strings.Contains(err.Error(), "no answer within 10ms") {
+		t.Errorf("got the error %v", err)
 	}
 }

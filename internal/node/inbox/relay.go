@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/net/gate"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
@@ -42,18 +43,31 @@ func NewRelay(ctx context.Context, from Source) (*Relay, error) {
 		return nil, err
 	}
 	r := &Relay{relayAddress{listener.Addr().(*net.TCPAddr).Port, rand.Text(), rand.Text()}}
-	server := &http.Server{Handler: r.handler(from), ReadHeaderTimeout: relayHeaderLimit}
+	server := &http.Server{
+		Handler: r.handler(from), ConnContext: withConn,
+		ReadHeaderTimeout: relayHeaderLimit, IdleTimeout: relayIdleLimit, MaxHeaderBytes: relayHeaderBytes,
+	}
+	listener = gate.NewGate().Listener(listener)
 	context.AfterFunc(ctx, func() { _ = server.Close() }) // nothing is lost with a request
 	go func() { _ = server.Serve(listener) }()            // it returns once the server is closed
 	return r, nil
 }
 
+// connKey is the key of a request's *gate.Conn in its context.
+type connKey struct{}
+
+func withConn(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, c)
+}
+
 func (r *Relay) handler(from Source) http.HandlerFunc {
 	return func(w http.ResponseWriter, request *http.Request) {
 		if !hasToken(request.Header, r.NodeToken) {
+			w.Header().Set("Connection", "close")
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
+		request.Context().Value(connKey{}).(*gate.Conn).Pass()
 		w.Header().Set(tokenHeader, r.RelayToken)
 		answer, err := from(request.Context(), strings.TrimPrefix(request.URL.Path, "/"))
 		if err != nil {
@@ -80,7 +94,16 @@ func (r *Relay) Offer(checkpoints string) error {
 
 const (
 	relayFileBytes   = 1 << 10
+	relayHeaderBytes = 32 << 10 // a request for mostPieces fits
 	relayHeaderLimit = 10 * time.Second
+	relayIdleLimit   = time.Minute
+)
+
+// A node gives up a request after these times, since the process with the relay may be frozen. They allow for a large
+// program or checkpoint on a slow link.
+const (
+	requestLimit    = 5 * time.Minute
+	checkpointLimit = time.Hour
 )
 
 // A relayClient calls the relay that was last offered to a node. It is safe for concurrent use.
@@ -90,7 +113,9 @@ type relayClient struct {
 }
 
 func newRelayClient(checkpoints string) *relayClient {
-	direct := &http.Transport{MaxIdleConnsPerHost: 2 * mostRequests, DisableCompression: true} // without a proxy
+	direct := &http.Transport{ // without a proxy
+		MaxIdleConnsPerHost: 2 * mostRequests, IdleConnTimeout: relayIdleLimit / 2, DisableCompression: true,
+	}
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &relayClient{rundir.FeedRelay(checkpoints), http.Client{Transport: direct, CheckRedirect: stay}}
 }
@@ -99,6 +124,13 @@ func (c *relayClient) isOffered() bool { return files.Exists(c.path) }
 
 // ask is a Source.
 func (c *relayClient) ask(ctx context.Context, name string) ([]byte, error) {
+	return c.askWithin(ctx, name, requestLimit)
+}
+
+// askWithin fails if the answer is not complete within a time limit.
+func (c *relayClient) askWithin(ctx context.Context, name string, limit time.Duration) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
+	defer cancel()
 	text, err := files.ReadStored(c.path, relayFileBytes)
 	if err != nil {
 		return nil, err

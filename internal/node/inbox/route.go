@@ -72,7 +72,7 @@ func (r *route) CopyCheckpoint(ctx context.Context) error {
 	if !r.relay.isOffered() {
 		return nil
 	}
-	_, err := r.relay.ask(ctx, AskCheckpoint)
+	_, err := r.relay.askWithin(ctx, AskCheckpoint, checkpointLimit)
 	return err
 }
 
