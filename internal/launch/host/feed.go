@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/dlnode/dlnode/checkpoint"
@@ -27,11 +28,13 @@ func (s *session) answerRelay(ctx context.Context, request string) ([]byte, erro
 	return s.client(ctx, pipe.Request{Name: pull.Feed.Join(request).Name})
 }
 
-// copyNewestCheckpoint copies that of the client, while the node runs.
+// copyNewestCheckpoint copies that of the client, while the node runs. It does not recreate a removed run.
 func (s *session) copyNewestCheckpoint(ctx context.Context) error {
+	s.copying.Lock()
+	defer s.copying.Unlock()
 	o, err := s.Dir.orders()
 	if o == nil {
-		return err
+		return cmp.Or(err, errRemoved)
 	}
 	store, err := checkpoint.Open(checkpoint.OS(), s.Dir.run().Checkpoints())
 	if err != nil {

@@ -37,6 +37,8 @@ type session struct {
 	copied   openCheckpoint
 	inMemory atomic.Bool // as in keeperView, when the latest copy began
 
+	copying sync.Mutex // held while a checkpoint is copied for the running node, and while the directory is deleted
+
 	mu        sync.Mutex // held by the calls that change the directory
 	abortSeed func()
 	served    string           // the ID of the run that has had the directory; the session does not undo its removal
@@ -51,6 +53,8 @@ type session struct {
 	siblings  []Sibling
 	listedAt  time.Time // when siblings was read
 }
+
+var errRemoved = errors.New("the run was removed from it")
 
 // poll stores new orders, starts the keeper if they require a node, and returns a Report.
 func (s *session) poll(ctx context.Context, p Poll) (Report, error) {
@@ -74,7 +78,7 @@ func (s *session) poll(ctx context.Context, p Poll) (Report, error) {
 	}
 	switch {
 	case o == nil && s.served == p.ID:
-		failure = errors.New("the run was removed from it")
+		failure = errRemoved
 	case o == nil:
 	case failure != nil && r.Active:
 		if !s.tellKeeper(ctx, given) {
@@ -272,6 +276,8 @@ func (s *session) remove(ctx context.Context, r Removal) (gone bool, err error) 
 		}
 	}
 	s.served = r.ID
+	s.copying.Lock() // the end of the node cancels its copy
+	defer s.copying.Unlock()
 	// The orders outlast the data, since a run is listed by its orders.
 	for _, path := range []string{s.Dir.seededMark(), string(s.Dir.run()), s.Dir.pieces(), s.Dir.ordersFile()} {
 		if err := files.RemoveAll(path); err != nil {
