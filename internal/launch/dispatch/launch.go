@@ -68,8 +68,9 @@ func (c *client) launch(ctx context.Context, p plan) error {
 		}
 		if !c.steering.Training() {
 			endChores() // the checkpoint comes first
+			return nil
 		}
-		return nil
+		return c.checkFeedable()
 	})
 }
 

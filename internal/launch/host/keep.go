@@ -89,6 +89,7 @@ func (k *keeper) carryOut(ctx context.Context) error {
 		k.toldToStop.Store(false)
 		k.toldToHold.Store(false)
 		first := State{Phase: Running, Attempt: o.Attempt, Memory: last.Memory, Lost: k.Dir.lostBy(o, last)}
+		first.PullsFeed = true
 		saveErr := k.commit(func(s *State) { *s = first })
 		switch stop, err := k.listen(); {
 		case err == nil:

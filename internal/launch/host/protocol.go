@@ -138,6 +138,9 @@ type State struct {
 	Unsaved    *Saved    `json:"Unsaved,omitempty"`   // the checkpoint that is only in the keeper's memory
 	Lost       string    `json:"Lost,omitempty"`      // which work the node could neither save nor keep, and why
 	Waits      string    `json:"Waits,omitempty"`     // why a trial cannot end: it waits for disk space
+
+	// PullsFeed is true if the node gets a feed through Poll.HasFeed. The node of an earlier release does not.
+	PullsFeed bool `json:"PullsFeed,omitempty"`
 }
 
 // Resumable reports whether a greater Orders.Resumes starts the node again. A finished node may have to compute results
