@@ -79,7 +79,8 @@ func (n *Node) expel(now time.Time, g *generation) (self bool) {
 // another member in the next view.
 func (n *Node) rollBack(now time.Time, r view.Rollback) {
 	from := n.state.Step
-	n.proof.rollback, n.donor.recent = r, recentCopy{}
+	n.proof.recall(r)
+	n.donor.recent = recentCopy{}
 	if k := &n.snapshots; n.restoreSound() {
 		k.due, n.donor.current, n.donor.serving = false, nil, nil
 		n.proof.trust(k.version, k.sums)

@@ -33,6 +33,22 @@ type Feeder interface {
 // checkpoint covers, which a node may still need if it has been on standby, cut off or down.
 var ErrBehindFeed = errors.New("the feed no longer has the next batch, so the node restarts from a later checkpoint")
 
+// cannotRecompute returns the error that ends a run whose disputed steps cannot be computed again.
+func cannotRecompute(why string) error {
+	const text = "cannot recompute the steps of a node that may be faulty: %s. The checkpoints may be wrong, " +
+		"and a resumed run would use them. Test the memory and the processors of both machines, and start a new run"
+	return &step.FatalError{Err: fmt.Errorf(text, why)}
+}
+
+// checkDispute returns an error if a view ignores the rollback of a node on standby. That node exits if it lacks the
+// batches to recompute, perhaps before the suspect has copied its state or has heard its error.
+func (n *Node) checkDispute() error {
+	if n.task.HasFeed() && n.gen.start.Recall.Generation < n.proof.disputed {
+		return cannotRecompute("the node that has disputed them is gone")
+	}
+	return nil
+}
+
 // batchWait is an attempt that waits for the feed.
 type batchWait struct {
 	since    time.Time
@@ -70,7 +86,10 @@ func (n *Node) endWait(now time.Time, v view.Name, err error) *batchWait {
 		return nil
 	}
 	w := g.unfed
-	if errors.Is(err, batches.ErrDeleted) {
+	switch isDeleted := errors.Is(err, batches.ErrDeleted); {
+	case isDeleted && n.proof.recomputes:
+		err = cannotRecompute("the writer of the feed has deleted their batches")
+	case isDeleted:
 		w.isBehind = true
 		n.emit(FeedCheckpoint{v, n.state.Transition})
 		return nil
@@ -180,6 +199,9 @@ func (n *Node) onlyAwaitsBatch(now time.Time) bool {
 // Unlike a periodic checkpoint, it is never skipped, since the writer cannot delete any batch before it.
 func (n *Node) planFeedSave() {
 	isAsked := n.gen.attempt.Kind == step.Pause && n.state.Feed.Saves
+	if isAsked {
+		n.proof.recomputes = false // the writer may delete the batches before this state
+	}
 	if isAsked && n.snapshots.policy.Writes(n.gen.rank) && n.isUnsaved() {
 		n.snapshots.due = true
 	}

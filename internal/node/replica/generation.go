@@ -94,6 +94,9 @@ func (n *Node) install(now time.Time, in view.Install) {
 	}
 	g.capShares(n.task)
 	n.gen, n.entrance.leftOut = g, ""
+	if r := g.start.Recall; isByStandby(r) && r != n.proof.rollback && n.state.Transition > g.start.Transition {
+		n.proof.disputed = r.Generation
+	}
 	n.ownShards()
 	n.emit(OpenGroup{in.View, in.Rank})
 	n.describeView()
@@ -134,13 +137,18 @@ func (n *Node) hasStartState() bool {
 // enter begins to train from the state that the view starts from.
 func (n *Node) enter(now time.Time) {
 	g := n.gen
+	if err := n.checkDispute(); err != nil {
+		n.fail(now, err)
+		return
+	}
 	if len(g.start.Donors) < g.view.World() { // the others would reject each copy of a corrupt row
 		if err := step.CheckAllRows(n.state, n.parallel); err != nil {
 			n.expelForRow(err)
 			return
 		}
 	}
-	n.proof.rollback, n.learning.kept = g.start.Recall, nil
+	n.proof.recall(g.start.Recall)
+	n.proof.disputed, n.learning.kept = 0, nil
 	n.reportView(now)
 	g.alone = g.view.World() == 1 && n.proof.proved == n.state.Transition
 	n.begin(now, n.firstAttempt())

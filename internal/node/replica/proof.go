@@ -20,6 +20,12 @@ type proof struct {
 	proved   uint64         // see view.StateVersion
 	rollback view.Rollback  // the last one in the history of this state
 
+	// recomputes is true from a rollback by a node on standby until the next checkpoint that the feed asks for. A later
+	// checkpoint of the feed's writer then comes from the suspect.
+	recomputes bool
+	// disputed is the generation of such a rollback while this node has yet to copy the earlier state, and otherwise 0.
+	disputed uint64
+
 	auditStep  uint64        // step of the last audit, or at which this node began to train
 	auditTook  time.Duration // moving average of an audit's time on the slowest rank
 	auditSpent time.Duration // by this node on the running audit
@@ -31,6 +37,16 @@ const noVersion = ^uint64(0)
 // trust records that a version with these checksums is sound, without an audit in a view of this node.
 func (p *proof) trust(version uint64, sums step.Checksums) {
 	p.compared, p.sound, p.proved, p.sums = version, version, version, sums
+}
+
+// isByStandby reports whether a node on standby has begun a rollback. It suspects all gradients after its own state.
+func isByStandby(r view.Rollback) bool { return r.At == noVersion }
+
+// recall records the last rollback of the state that the node trains from.
+func (p *proof) recall(r view.Rollback) {
+	if r != p.rollback {
+		p.rollback, p.recomputes = r, isByStandby(r)
+	}
 }
 
 // assumeSound lets the state be saved without an audit. Other nodes can't take it for confirmed: proved stays as it is.

@@ -321,7 +321,7 @@ func (n *Node) adopt(now time.Time, speed view.Reserve) {
 	due := k.policy.periodic(r.state, n.state.Step, r.state.Step, now) && k.policy.Writes(r.head.World) // if too few members write one
 	n.replaceState(r.state)
 	n.proof.trust(r.state.Transition, sumsOf(r.head.State))
-	n.proof.rollback = r.head.Rollback
+	n.proof.rollback, n.proof.recomputes = r.head.Rollback, false
 	n.views.Moved(n.stateVersion())
 	k.due, n.measured.report = due, r.head.Speedup
 

@@ -149,6 +149,30 @@ func TestANodeOnStandbyTakesOverAlthoughItsBatchesAreDeleted(t *testing.T) {
 	}
 }
 
+// Two nodes cannot tell which of them is faulty, so neither may trust the checkpoints of the member.
+func TestARollbackToDeletedBatchesEndsTheRun(t *testing.T) {
+	t.Parallel()
+	w := tensorWorkload(t, testjobs.Traced{Fed: true, Epochs: 200})
+	const want = "cannot recompute the steps of a node that may be faulty"
+	var nodes []*process
+	c := mustStop(t, standbyOptions(1, w, 2), func(c *Cluster) {
+		c.checks.expectedError = want
+		c.beginAlone()
+		standby := c.standbys()[0]
+		c.awaitCopy(standby)
+		nodes = c.running()
+		c.checks.flipped = &bitFlip{node: standby, what: "all gradients", gradient: true, element: 3, bit: 20}
+	})
+	for _, p := range nodes {
+		if p.exit.Err == nil || !strings.Contains(p.exit.Err.Error(), want) {
+			t.Errorf("%s has ended with the error %v\n%s", p.name(), p.exit.Err, tail(c.trace.lines, *traceLines))
+		}
+	}
+	if count(c.trace.lines, "copied the writer's checkpoint") > 0 {
+		t.Error("a node has copied the checkpoint of the suspect")
+	}
+}
+
 func TestNodesSaveAndSayWhatTheyWaitForWhileTheWriterIsGone(t *testing.T) {
 	t.Parallel()
 	w := fedWorkload(t, testjobs.Fed{Training: true, Epochs: 10, Seed: 4})
