@@ -47,6 +47,17 @@ func TestAPartOfTheDataIsCopied(t *testing.T) {
 	}
 }
 
+func TestTheNameOfAPartMayListTheRangesOfAFeed(t *testing.T) {
+	s := serve(t, listen(t), Handlers{Part: func(context.Context, PartRequest) ([]byte, error) {
+		return []byte("x"), nil
+	}})
+	ranges := bytes.Repeat([]byte("9223372036854775807-9223372036854775807-2097152,"), 256)
+	r := PartRequest{Name: "feed/values/" + string(ranges)}
+	if _, err := newClient(t, ClientConfig{}).Part(t.Context(), s.Addr(), r, 1, time.Minute); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestASilentDonorOfDataIsATimeout(t *testing.T) {
 	s := serve(t, listen(t), Handlers{Part: func(ctx context.Context, _ PartRequest) ([]byte, error) {
 		<-ctx.Done()
