@@ -42,7 +42,7 @@ def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing:
     if placement.is_remote:
         stop = shlex.join(["dlnode", "stop", str(run.path)])
         fate = "wait for its callbacks" if request.callbacks.needs_weights else "keep training"
-        fate = "save their state and wait for its data" if fed else fate
+        fate = "keep a checkpoint and wait for its data" if fed else fate
         say(f"if Python is killed, the machines {fate}. To stop them: {stop}")
 
 
