@@ -34,7 +34,7 @@ const (
 	partCalls    = 16
 	partDeadline = 5 * time.Minute
 	partGrace    = 4 * time.Second // a chunk at 1 Mbit/s
-	maxPartName  = 16 << 10 // a request for the values of a feed lists up to 256 ranges in its name
+	maxPartName  = 16 << 10        // a request for the values of a feed lists up to 256 ranges in its name
 )
 
 // Part implements nodepb.NodeServer.
