@@ -65,7 +65,9 @@ func (l *layerTrainer) allot(t *Task, threads, nodes int, spare func() int64) al
 	case len(l.exchanges) > 0:
 		all := int64(workers) * worker
 		if room < all && nodes > 1 {
-			a.shared, a.concurrent = max(1, room), int(max(1, min(int64(workers), room/t.recomputingWorkerBytes())))
+			// Workers beyond the node's share must not take the memory that saves the share from recomputing.
+			ofShare := min(int64(t.evenShare(nodes)), room/t.recomputingWorkerBytes())
+			a.shared, a.concurrent = max(1, room), int(max(1, min(int64(workers), max(room/worker, ofShare))))
 		}
 		if room < all && least < most {
 			const text = "%.2f GB of memory are left for microbatches, and a whole batch needs %.2f GB: " +

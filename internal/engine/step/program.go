@@ -202,10 +202,24 @@ func (p *programTrainer) allot(t *Task, threads, nodes int, spare func() int64) 
 	for workers > 1 && t.Resident(workers, nodes)-t.StateBytes() > spare() {
 		workers--
 	}
+	a := allotment{workers: workers, workspace: math.MaxInt, lazyGradients: true}
 	if t.mayExchange() {
-		workers = p.mostMicrobatches(t)
+		a.workers = p.mostMicrobatches(t)
 	}
-	return allotment{workers: workers, workspace: math.MaxInt, lazyGradients: true}
+	if t.HeldUnits() > 0 && nodes > 1 {
+		a.concurrent = min(threads, a.workers)
+		for a.concurrent > 1 && p.shareResident(t, a.concurrent, nodes)-t.StateBytes() > spare() {
+			a.concurrent--
+		}
+	}
+	return a
+}
+
+// shareResident returns the peak memory of one of some nodes, if so many microbatches compute at a time. That may be
+// more than its even share, since the shares follow the speeds.
+func (p *programTrainer) shareResident(t *Task, concurrent, nodes int) int64 {
+	least, _ := p.shareBytes(t, max(concurrent, t.evenShare(nodes)), concurrent)
+	return t.residentHolding(nodes, least)
 }
 
 func (p *programTrainer) summary(t *Task) string {

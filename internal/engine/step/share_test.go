@@ -56,3 +56,25 @@ func TestAShareNeedsLessMemoryThanAWholeBatch(t *testing.T) {
 		}
 	}
 }
+
+// A node that is short of memory lets fewer microbatches compute at a time, however many threads it has.
+func TestThreadsDoNotTakeTheMemoryOfAShare(t *testing.T) {
+	t.Parallel()
+	const threads = 64
+	layers, program := recomputableTask(t), must(openTraced(t, testjobs.Traced{Coupled: true, Epochs: 1}))(t)
+	nodes := layers.HeldUnits()
+	_, training := layers.besideWorkers(nodes)
+	m := layers.Memory()
+	forOne := programBytes + training - m.State - m.Start + 2*m.Worker - 1
+	if a := layers.trainer.allot(layers, threads, nodes, func() int64 { return forOne }); a.concurrent != 1 {
+		t.Errorf("layers: %d workers compute at a time in the memory of one", a.concurrent)
+	}
+	nodes = program.HeldUnits()
+	forOne = program.ShareResident(1, nodes) - program.StateBytes()
+	if a := program.trainer.allot(program, threads, nodes, func() int64 { return forOne }); a.concurrent != 1 {
+		t.Errorf("program: %d workers compute at a time in the memory of one", a.concurrent)
+	}
+	if a := program.trainer.allot(program, threads, nodes, func() int64 { return 1 << 40 }); a.concurrent != a.workers {
+		t.Errorf("program: %d of %d workers compute at a time in ample memory", a.concurrent, a.workers)
+	}
+}
