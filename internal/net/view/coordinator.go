@@ -133,7 +133,7 @@ func (c *coordinator) whyWait() string {
 	case c.final: // no step is left to be computed
 	case here < c.cfg.MinNodes:
 		return fmt.Sprintf("%d nodes (min_nodes), %s", c.cfg.MinNodes, c.present())
-	case lacksRoom:
+	case lacksRoom && c.hasTrained():
 		return c.awaitRoom()
 	case c.hasTrained():
 	case !c.othersFound && (c.cfg.Await || c.since(c.started) < c.cfg.ExpectFor):
@@ -143,6 +143,8 @@ func (c *coordinator) whyWait() string {
 		return fmt.Sprintf("%s to answer at %s: it was discovered by gossip, but its gRPC port is unreachable", n.ID, c.peers.unreached[n])
 	case c.cfg.Await && c.peers.count(unreachable) > 0:
 		return "all nodes to be reachable: " + c.peers.obstacle(c.peers.byNode[c.peers.marked(unreachable)[0].Node()])
+	case lacksRoom:
+		return c.awaitRoom()
 	case here < c.cfg.Expect && c.since(c.started) < c.cfg.ExpectFor:
 		return fmt.Sprintf("%d nodes before the first step, %s", c.cfg.Expect, c.present())
 	case c.moreAreJoining() && (here < c.cfg.Expect || c.cfg.Expect == 0):

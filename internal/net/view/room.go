@@ -36,7 +36,8 @@ func (c *coordinator) awaitRoom() string {
 			c.send(f.Node(), f.Addr, Msg{Call: call})
 		}
 	}
-	const text = "more nodes: %s, with memory for %d of the %d microbatches of a batch"
+	const text = "more nodes: %s, with memory for %d of the %d microbatches of a batch; " +
+		"add nodes, or start a run with a smaller batch"
 	return fmt.Sprintf(text, c.present(), c.roomOf(c.peers.candidates()), c.cfg.Batch)
 }
 
