@@ -367,8 +367,15 @@ KERAS_END_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data 
 	python/tests/test_tracing.py::test_own_code_trains_as_in_keras --seeds 0:4
 
 .PHONY: keras
-keras: build bin/.keras/installed sklearn keras-ends keras-hub ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
+keras: ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
+	$(MAKE) --jobs=2 --output-sync keras-jax keras-tensorflow keras-ends keras-hub sklearn
+
+.PHONY: keras-jax
+keras-jax: build bin/.keras/installed ## the part of keras with JAX
 	KERAS_BACKEND=jax $(PYTEST) python/tests --ignore python/tests/test_sklearn.py $(PYTESTFLAGS)
+
+.PHONY: keras-tensorflow
+keras-tensorflow: build bin/.keras/installed ## the part of keras with TensorFlow
 	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_{capture_tensorflow,losses,tensorflow,pooling,ties,traced_programs}.py \
 		python/tests/test_check{,_table,_tensorflow}.py python/tests/test_{,upgrade_}batches.py \
 		python/tests/test_table.py::test_preprocessing python/tests/test_tracing.py::test_a_step_in_tensorflow
