@@ -58,15 +58,25 @@ def build(task: Task, data: Path, directory: Path, seed: int) -> Program:
     return program
 
 
-def fit_once(task: Task, data: Path, directory: Path, seed: int, machines: int) -> Curve:
-    """Return the stored result of a fit, which runs first if there is none."""
+class StopAt(keras.callbacks.Callback):
+    def __init__(self, target: float) -> None:
+        super().__init__()
+        self.target = target
+
+    def on_epoch_end(self, epoch: int, logs: dict[str, float]) -> None:
+        self.model.stop_training = logs["val_loss"] <= self.target
+
+
+def fit_once(task: Task, data: Path, directory: Path, seed: int, machines: int, target: float | None = None) -> Curve:
+    """Return the stored result of a fit, which runs first if there is none. It stops at the target."""
     name = "cluster" if machines > 1 else f"one-{task.epochs}"
     path = directory / f"{name}.json"
     if path.exists():
         return Curve.read(path)
     model, arguments, score = build(task, data, directory, seed)
     before, start = score() if score else 0, time.perf_counter()
-    history = dlnode.keras.fit(model, **arguments, machines=machines, dir=directory / name)
+    callbacks = [] if score or target is None else [StopAt(target)]
+    history = dlnode.keras.fit(model, **arguments, callbacks=callbacks, machines=machines, dir=directory / name)
     seconds = time.perf_counter() - start
     losses = [before, score()] if score else history.history["val_loss"]
     curve = Curve(task.steps_per_epoch, losses, not score, history.model_sha256, seconds)
@@ -79,13 +89,11 @@ def fit_once(task: Task, data: Path, directory: Path, seed: int, machines: int) 
 
 def train(task: Task, data: Path, directory: Path, seed: int) -> None:
     target = min(fit_once(task, data, directory, seed, MACHINES).losses)
-    if not fit_once(task, data, directory, seed, 1).epochs_to(target) or not task.has_schedule:
-        return
-    too_short, enough = 0, SCHEDULE_LENGTHS
+    too_short, enough = (0 if task.has_schedule else SCHEDULE_LENGTHS - 1), SCHEDULE_LENGTHS + 1
     while enough - too_short > 1:
-        length = (too_short + enough) // 2
+        length = (too_short + enough + 1) // 2
         shortened = replace(task, epochs=max(1, task.epochs * length // SCHEDULE_LENGTHS))
-        if fit_once(shortened, data, directory, seed, 1).epochs_to(target):
+        if fit_once(shortened, data, directory, seed, 1, target).epochs_to(target):
             enough = length
         else:
             too_short = length
