@@ -28,7 +28,7 @@ func newest(f *program.Function, states int, sizes []int) (*Plan, error) {
 	return New(f, states, sizes, numerics.Newest)
 }
 
-var origins = regexp.MustCompile(`,"origin":"([^"\\]|\\.)*"`)
+var origins = regexp.MustCompile(`,"(origin|Name)":"([^"\\]|\\.)*"`)
 
 // describePlans returns the JSON form of the plans of a function, without what only messages use.
 func describePlans(f *program.Function, states, version int, sizes ...[]int) (text []byte) {
