@@ -51,7 +51,7 @@ func (n *Node) holdings() []holding {
 	for _, f := range n.startingNodes() {
 		all = append(all, holding{Holding: report.Holding{Node: f.ID}, fact: f})
 	}
-	n.judgeMachines(all)
+	n.judgeMachines(all, n.task.HeldUnits())
 	return all
 }
 
@@ -80,7 +80,7 @@ func (t tally) plus(h holding) tally {
 }
 
 // judgeMachines sets MayTurnOff and Reason.
-func (n *Node) judgeMachines(all []holding) {
+func (n *Node) judgeMachines(all []holding, heldUnits int) {
 	total, byMachine := tally{}, map[string]tally{}
 	for _, h := range all {
 		total, byMachine[h.machine()] = total.plus(h), byMachine[h.machine()].plus(h)
@@ -99,7 +99,7 @@ func (n *Node) judgeMachines(all []holding) {
 			h.Reason = "no other machine has all data"
 		case total.base-here.base < n.minNodes:
 			h.Reason = fmt.Sprintf("fewer than %d nodes (min_nodes) would remain", n.minNodes)
-		case total.room-here.room < int64(n.task.HeldUnits()):
+		case total.room-here.room < int64(heldUnits):
 			h.Reason = "the other machines have too little memory for a batch"
 		}
 		h.MayTurnOff = h.Reason == ""

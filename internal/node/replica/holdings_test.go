@@ -18,7 +18,7 @@ func TestTheReasonToKeepAMachineOn(t *testing.T) {
 			everything := report.Holding{Data: true, Base: true, State: true}
 			all = append(all, holding{Holding: everything, fact: view.Fact{Addr: addr}})
 		}
-		new(Node).judgeMachines(all)
+		new(Node).judgeMachines(all, 0)
 		for _, h := range all {
 			if h.Reason != want || h.MayTurnOff != (want == "") {
 				t.Errorf("%s of %v: %+v, want the reason %q", h.fact.Addr, addrs, h.Holding, want)
