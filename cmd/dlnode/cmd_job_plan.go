@@ -88,7 +88,7 @@ func checkPlanningFlags(machines int, link draft.Link) error {
 // addClusterFlags adds --nodes to the planning flags.
 func addClusterFlags(c *cobra.Command, cluster *draft.Cluster) {
 	addPlanningFlags(c, &cluster.Machines, &cluster.Link)
-	c.Flags().IntVar(&cluster.Nodes, "nodes", 1,
+	c.Flags().IntVarP(&cluster.Nodes, "nodes", "n", 1,
 		"without --machines: forecast the speedup of this `number` of nodes, with and without --pooled")
 }
 
