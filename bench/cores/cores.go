@@ -15,6 +15,7 @@ import (
 	"errors"
 	"flag"
 	"os"
+	"runtime/debug"
 	"time"
 
 	"github.com/dlnode/dlnode/bench/internal/harness"
@@ -55,6 +56,7 @@ type Config struct {
 
 // Measure times the first step of a job. It needs two idle CPUs.
 func Measure(ctx context.Context, j *job.Job, c Config) (Result, error) {
+	defer debug.FreeOSMemory() // the nodes of a scale model need it next
 	return measure(ctx, j, c, measureHandover())
 }
 
