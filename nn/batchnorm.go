@@ -18,13 +18,14 @@ import "github.com/dlnode/dlnode/internal/compute/kernel"
 //	conv ◄─ dx ◄─ inputGrad          backward           back: f', sums ◄─ dy ◄─ conv
 //
 // If the batch is split among threads, only the leading part accumulates sums during that pass. The remaining rows are then split
-// by columns.
+// by columns. Large samples have sums of their own instead: see batchnorm_samples.go.
 //
 // A synchronized operation takes its sums over the global batch: see batchnorm_synchronized.go.
 type batchNorm struct {
 	norm
 	mean, variance Tensor
 	synchronized   bool // and not frozen
+	bySample       bool // each sample has sums of its own; not if frozen
 
 	end    activation    // f; zero if there is none
 	clamps bool          // f is a clamp
@@ -41,6 +42,7 @@ type batchNorm struct {
 	global    []float64 // [1 + 2·c] if synchronized: m, Σ x and Σ x² over the global batch
 	gradients []float64 // [2, c]: Σ dy and Σ dy·(x - mean); then Σ dy·x̂
 	factors   []float64 // [3, c] arguments of the kernels
+	ofSamples []float64 // [maxBatch, 3, c] if bySample: see sumsOf
 	block     []float32 // what the gradient of f is computed from, some rows at a time
 }
 
@@ -71,6 +73,9 @@ func (b batchNorm) bind(mem *arena, maxBatch int) op {
 	if b.synchronized {
 		b.global = mem.wider(1 + 2*b.c)
 	}
+	if b.bySample {
+		b.ofSamples = mem.wider(3 * maxBatch * b.c)
+	}
 	if b.end.gradient != nil && !mem.pooled {
 		b.block = mem.take(b.blockRows() * b.c)
 	}
@@ -97,7 +102,7 @@ func (b *batchNorm) forward(w *Workspace, x []float32) []float32 {
 	}
 	switch {
 	case b.own:
-		b.accumulate(&w.scratch, x)
+		b.completeSums(w)
 		b.finishStats()
 		if b.synchronized && !b.synchronizeStats(w) {
 			return nil
@@ -143,6 +148,8 @@ func (b *batchNorm) begin(w *Workspace) {
 func (b *batchNorm) observe(p part, x []float32, lo, hi int) {
 	switch {
 	case b == nil:
+	case b.own && b.bySample:
+		b.accumulateSamples(p.s, x, lo, hi)
 	case b.own:
 		if p.leads() {
 			b.accumulate(p.s, x[:hi])
@@ -152,6 +159,20 @@ func (b *batchNorm) observe(p part, x []float32, lo, hi int) {
 	case !b.read:
 		b.apply(b.y[lo:hi], x[lo:hi])
 	}
+}
+
+// completeSums adds what observe has not added to the statistics.
+func (b *batchNorm) completeSums(w *Workspace) {
+	if !b.bySample {
+		b.accumulate(&w.scratch, b.x)
+		return
+	}
+	if !b.fed {
+		pass(w, w.n, b, nil, b.x, func(b *batchNorm, p part) {
+			b.accumulateSamples(p.s, p.src, p.lo*b.width, p.hi*b.width)
+		})
+	}
+	b.joinStats(w.n)
 }
 
 // accumulate extends the statistics to cover the first rows of the batch.
@@ -224,10 +245,11 @@ func (b *batchNorm) normalize(y, x []float32) {
 	kernel.NormLimit(y, x, b.at, b.factors[:b.c], b.factors[b.c:2*b.c], b.limits)
 }
 
-// back propagates rows of the gradient at y through the activation. A leading part also adds them to the gradients of
-// gamma and beta. x holds the same rows of the input, and v what applyTo stored for them, or nil if it wasn't called.
+// back propagates rows of the gradient at y through the activation. They begin at element first of the batch.
+// It also adds them to the sums of their samples or, in a leading part, to the gradients of gamma and beta.
+// x holds the same rows of the input, and v what applyTo stored for them, or nil if it wasn't called.
 // The chunks of a part arrive in order.
-func (b *batchNorm) back(p part, dy, v, x []float32) {
+func (b *batchNorm) back(p part, first int, dy, v, x []float32) {
 	if b == nil || b.frozen && b.end.gradient == nil {
 		return
 	}
@@ -245,7 +267,9 @@ func (b *batchNorm) back(p part, dy, v, x []float32) {
 			}
 			b.end.gradient(d, d, block)
 		}
-		if !b.frozen && p.leads() {
+		if b.bySample {
+			b.addSampleRows(p.s, first+lo, d, x)
+		} else if !b.frozen && p.leads() {
 			b.addRows(p.s, d, x)
 		}
 	})
@@ -253,7 +277,7 @@ func (b *batchNorm) back(p part, dy, v, x []float32) {
 
 // addGradients extends the gradients of gamma and beta to cover the first rows of the batch, skipping those that back has added.
 func (b *batchNorm) addGradients(s *kernel.Scratch, dy, x []float32) {
-	if b != nil && !b.frozen && b.returned*b.c < len(x) {
+	if b != nil && !b.frozen && !b.bySample && b.returned*b.c < len(x) {
 		b.addRows(s, dy[b.returned*b.c:], x[b.returned*b.c:])
 	}
 }
@@ -276,14 +300,17 @@ func (b *batchNorm) backward(w *Workspace, dy []float32) []float32 {
 		if w.splitsInHalves(kernel.PassCost(b.width), 2*b.width) {
 			d = d.Coarse()
 		}
-		divide(w, d, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) {
+		divide(w, d, len(dy)/b.item(), b, dy, b.x, func(b *batchNorm, p part) {
 			var v []float32
 			if !b.end.ofInput {
-				v = p.rows(b.y, b.c)
+				v = p.rows(b.y, b.item())
 			}
-			b.back(p, p.rows(p.dst, b.c), v, p.rows(p.src, b.c))
+			b.back(p, p.lo*b.item(), p.rows(p.dst, b.item()), v, p.rows(p.src, b.item()))
 		})
 		b.addGradients(&w.scratch, dy, b.x)
+	}
+	if b.bySample {
+		b.joinGradients(w.n)
 	}
 	if !b.frozen {
 		b.learn(w)
@@ -303,6 +330,14 @@ func (b *batchNorm) backward(w *Workspace, dy []float32) []float32 {
 		pass(w, len(dy)/b.c, b, dy, b.x, func(b *batchNorm, p part) { b.inputGrad(p.rows(p.dst, b.c), p.rows(p.src, b.c)) })
 	}
 	return dy
+}
+
+// item returns the elements of the smallest part that a thread may propagate.
+func (b *batchNorm) item() int {
+	if b.bySample {
+		return b.width
+	}
+	return b.c
 }
 
 // learn writes the gradients of the parameters.

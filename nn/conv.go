@@ -370,7 +370,7 @@ func (c convBack) propagate(p part, lo, hi int) {
 	} else {
 		c.inputGrad(p.s, kernel.Convs{Conv: g, N: hi - lo}, c.gradient(lo, hi), c.turned, dx)
 	}
-	c.before.back(p, dx, c.activations((lo-c.first)*in, len(dx)), rows(c.x, lo, hi, in))
+	c.before.back(p, lo*in, dx, c.activations((lo-c.first)*in, len(dx)), rows(c.x, lo, hi, in))
 }
 
 func (c convBack) learn(s *kernel.Scratch, lo, hi int) {

@@ -291,7 +291,7 @@ func (d depthwiseBack) propagate(p part, lo, hi int) {
 	for i := lo; i < hi; i++ {
 		dx := row(d.dx, i, in)
 		d.shape.InputGrad(p.s, row(d.dy, i, d.out()), d.kernel.of(p.w.params), dx)
-		d.before.back(p, dx, d.activations((i-d.first)*in, in), row(d.x, i, in))
+		d.before.back(p, i*in, dx, d.activations((i-d.first)*in, in), row(d.x, i, in))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
@@ -71,6 +72,7 @@ func (l *BatchNormalization) add(b *builder) error {
 		return err
 	}
 	p := batchNorm{norm: n, limits: kernel.Unlimited}
+	p.bySample = !n.frozen && n.width >= leastSampleRows*n.c && !numerics.ChainedNormalization.In(b.numerics)
 	if p.mean, err = b.statistic("moving_mean", "zeros", l.Momentum, n.c); err != nil {
 		return err
 	}

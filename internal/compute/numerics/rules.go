@@ -149,4 +149,6 @@ const (
 	ClippedTargets      Rule = 13 // An output activation such as `relu` may cut off standardized targets.
 
 	UnguardedGradients Rule = 13 // A gradient that is not finite ends the run, even if its traced step tests for that.
+
+	ChainedNormalization Rule = 13 // A batch normalization sums all rows in one chain, also those of large samples.
 )
