@@ -201,6 +201,36 @@ def test_variables_that_advance_by_themselves_count_batches() -> None:
     np.testing.assert_allclose(flat([model.average]), (1 - 0.9**6) * flat([model.student.kernel]), rtol=1e-5)
 
 
+class Follower(layers.Layer):  # type: ignore[misc]
+    """Keeps a moving average and a copy of its normalization's moving mean."""
+
+    def build(self, shape: Any) -> None:
+        self.normalization = layers.BatchNormalization(momentum=0.5)
+        self.normalization.build(shape)
+        self.average = self.add_weight(shape[-1:], "zeros", trainable=False)
+        self.copy = self.add_weight(shape[-1:], "zeros", trainable=False)
+
+    def call(self, x: Any, training: bool = False) -> Any:
+        x = self.normalization(x, training=training)
+        if training:
+            self.average.assign(0.9 * self.average + 0.1 * self.normalization.moving_mean)
+            self.copy.assign(self.normalization.moving_mean)
+        return x
+
+
+def test_variables_that_follow_moving_statistics_count_batches() -> None:
+    model = stack((3,), follower := Follower(), layers.Dense(1))
+    x, y = samples((MACHINES + 2) * BATCH)
+    fit(model, x, y, BATCH, shuffle=False, **FAST_LINK)
+    mean = average = np.zeros(3)
+    for pooled in np.split(x, [MACHINES * BATCH]):
+        count = len(pooled) // BATCH
+        mean = mean + (1 - 0.5**MACHINES) * count / MACHINES * (pooled.mean(axis=0) - mean)
+        average = mean + (average - mean) * 0.9**count
+    got = flat([follower.normalization.moving_mean, follower.copy, follower.average])
+    np.testing.assert_allclose(got, np.concatenate([mean, mean, average]), atol=1e-6)
+
+
 class Queue(layers.Layer):  # type: ignore[misc]
     def build(self, shape: Any) -> None:
         self.recent = self.add_weight((2 * BATCH, shape[-1]), "zeros", trainable=False, name="recent")

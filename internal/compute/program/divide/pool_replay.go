@@ -62,13 +62,13 @@ func (p *pooler) replayMetrics(metrics []int, next []value, reads []bool) bool {
 }
 
 // replayWeights sets the next values of some weights that are equal for all batches, and reports whether it could. They
-// see the counters of each batch. What they do to the gradients is not repeated.
-func (p *pooler) replayWeights(weights, counters []int, next []value) bool {
+// see the counters of each batch. What they do to the gradients and to the marked means is not repeated.
+func (p *pooler) replayWeights(weights, counters []int, next []value, isMean []bool) bool {
 	all, reads := slices.Concat(weights, counters), make([]bool, len(p.from.shapes))
 	for _, i := range all {
 		reads[i] = true
 	}
-	p.propagate(reads, func(v value) bool { return p.to.sites[p.own[v]] == shared })
+	p.propagate(reads, func(v value) bool { return p.to.sites[p.own[v]] == shared && !isMean[v] })
 	all = slices.DeleteFunc(all, func(i int) bool { return !reads[p.from.Outputs[i]] })
 	replayed := slices.Clone(next)
 	if !p.newReplay(all, reads).repeat(replayed) {

@@ -18,6 +18,9 @@ import (
 //	is an optimizer's result                       computed once
 //	is a float that a formula computes             the mean, as for the moving statistics of a normalization
 //
+// If that formula sees the batch only through the next values of such means, as a teacher's statistics follow those of
+// its student, it reads the pooled ones instead. The variable is then equal for all.
+//
 // Any other variable is an error. It may be a queue of samples or the state of a recurrent layer, and a mean of those
 // would be wrong without a sign. So is a vector of integers that advances by itself, since that is how a generator of
 // random numbers looks whose seed is not declared, and all batches would get the same numbers.
@@ -28,6 +31,7 @@ func (p *pooler) nextState() ([]value, error) {
 	isOptimized := p.optimizedValues()
 	next := make([]value, len(p.State))
 	var metrics, weights, counters []int // that are replayed; counters only beside weights, which may read them
+	var means []int
 	for i, v := range p.State {
 		old, output := value(i), p.from.Outputs[i]
 		own := p.own[output]
@@ -55,13 +59,15 @@ func (p *pooler) nextState() ([]value, error) {
 		case !v.Shape.Type.IsFloat() || !p.isFormula(output):
 			return nil, p.noRule(i, "it keeps values of the batch, and these have no mean")
 		default:
-			next[i] = p.averaged(i)
+			next[i], means = p.averaged(i), append(means, i)
 		}
 	}
 	if metrics != nil && !p.replayMetrics(metrics, next, readsMetric) {
 		return nil, p.noRule(metrics[0], "it is a metric that is no sum, and it needs too much of each batch")
 	}
-	if weights != nil && !p.replayWeights(weights, counters, next) {
+	followers, isMean := p.followMeans(means, next)
+	weights = append(weights, followers...)
+	if weights != nil && !p.replayWeights(weights, counters, next, isMean) {
 		return nil, p.noRule(weights[0], "its change has too many operations to be repeated for each batch")
 	}
 	return next, nil
@@ -94,6 +100,55 @@ func (p *pooler) averaged(variable int) value {
 		count = p.emit(scalar(program.Float32, float64(p.Batches)))
 	}
 	return p.emit(p.to.apply(program.Add, old, p.divided(p.sum(change, name), count)))
+}
+
+// followMeans puts the next values of some averaged variables into own, and corrects those that follow from the others
+// alone. It returns the weights among these followers, and marks the values of the function that remain means.
+func (p *pooler) followMeans(variables []int, next []value) (followers []int, isMean []bool) {
+	means := map[value]value{} // by output; a copy of a moving average has the same one
+	for _, i := range variables {
+		output := p.from.Outputs[i]
+		if _, isKnown := means[output]; !isKnown || p.isBlendOf(output, value(i), mostBlendDepth) {
+			means[output] = next[i]
+		}
+	}
+	isMean = make([]bool, len(p.own))
+	p.own = p.substituted(func(v, derived value) value {
+		if mean, isAveraged := means[v]; isAveraged && p.isLocal(derived) {
+			isMean[v] = true
+			return mean
+		}
+		return derived
+	})
+	for _, i := range variables {
+		output := p.from.Outputs[i]
+		next[i] = p.own[output]
+		if !isMean[output] && p.State[i].Role == program.Weight {
+			followers = append(followers, i)
+		}
+	}
+	return followers, isMean
+}
+
+// substituted returns a copy of own in which substitute has chosen each value v of the function, in their order. It
+// gets what the earlier choices make of v. An operation is computed anew only if all its operands are then shared.
+func (p *pooler) substituted(substitute func(v, derived value) value) []value {
+	values := slices.Clone(p.own)
+	for v := range p.from.Inputs {
+		values[v] = substitute(value(v), values[v])
+	}
+	for i, op := range p.from.Ops {
+		args := pick(values, op.Args)
+		isChanged := !slices.Equal(args, pick(p.own, op.Args))
+		if op.Code != sumCode && isChanged && !slices.ContainsFunc(args, p.isLocal) {
+			op.Args = args
+			copy(values[p.from.firsts[i]:], sequence(p.emit(op), len(op.Results)))
+		}
+		for _, v := range p.from.results(i) {
+			values[v] = substitute(v, values[v])
+		}
+	}
+	return values
 }
 
 // mostBlendDepth suffices for a moving average that is updated a few times in a step.
@@ -213,26 +268,18 @@ func (p *pooler) accumulated(old value, terms []term, name string) value {
 // logs returns the outputs that follow the state. One that a batch computes from its next state, as the result of a
 // metric, is computed from the pooled state. Any other is the mean over the batches.
 func (p *pooler) logs(next []value) []value {
-	pooled := slices.Clone(p.own) // by value of the function
-	isVariable := make([]bool, len(pooled))
+	changed := map[value]value{} // the next state, by output
 	for i, v := range next {
 		if output := p.from.Outputs[i]; output != value(i) {
-			pooled[output], isVariable[output] = v, true
+			changed[output] = v
 		}
 	}
-	for i, op := range p.from.Ops {
-		args := pick(pooled, op.Args)
-		if op.Code == sumCode || slices.Equal(args, pick(p.own, op.Args)) || slices.ContainsFunc(args, p.isLocal) {
-			continue
+	pooled := p.substituted(func(v, derived value) value {
+		if variable, isVariable := changed[v]; isVariable {
+			return variable
 		}
-		op.Args = args
-		first := p.emit(op)
-		for k, v := range p.from.results(i) {
-			if !isVariable[v] {
-				pooled[v] = first + value(k)
-			}
-		}
-	}
+		return derived
+	})
 
 	logs := pick(pooled, p.from.Outputs[len(next):])
 	for i, log := range logs {
