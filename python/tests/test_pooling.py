@@ -101,6 +101,26 @@ def test_each_batch_has_its_own_normalization_and_loss_and_the_same_weight(loss:
     assert flat([model.optimizer.iterations]) == len(batches(x, y))
 
 
+def test_arrays_of_a_batch_may_differ_in_length() -> None:
+    class Triplets(keras.Model):  # type: ignore[misc]
+        def __init__(self) -> None:
+            super().__init__()
+            self.dense = layers.Dense(1, kernel_initializer="ones")
+
+        def call(self, x: Any) -> Any:
+            return ops.sum(ops.reshape(self.dense(x), (-1, 3, 1)), axis=1)
+
+    def train(shape: tuple[int, ...]) -> Any:
+        model = Triplets()
+        model.compile("sgd", own_mse)
+        fed = ((floats(3 * BATCH, 2).reshape(shape), floats(BATCH, 1)) for _ in range(MACHINES))
+        keras.utils.set_random_seed(5)
+        fit(model, fed, steps_per_epoch=MACHINES, **FAST_LINK)
+        return flat(model.weights)
+
+    np.testing.assert_allclose(train((3 * BATCH, 2)), train((BATCH, 3, 2)), rtol=1e-5)
+
+
 def test_batches_of_several_shapes_give_one_model_on_any_nodes(capsys: Any) -> None:
     def train(**where: Any) -> Any:
         keras.utils.set_random_seed(4)

@@ -194,7 +194,10 @@ class Tracing(Converted):
         """Return the step for a batch size, in the JSON form."""
         if (kind, size) in self.steps:
             return dict(self.steps[kind, size])
-        blank = self.examples[kind].map(lambda array: np.broadcast_to(array[:1], (size, *array.shape[1:])))
+        example = self.examples[kind]
+        if size == example.size:  # its arrays may differ in length
+            return self.step_for(kind, example)
+        blank = example.map(lambda array: np.broadcast_to(array[:1], (size, *array.shape[1:])))
         return self.step_for(kind, blank)
 
     def step_for(self, kind: str, batch: Batch) -> Json:
