@@ -98,12 +98,8 @@ func (r *adam) update(s span, params, grads []float32, slots [][]float32, rate f
 	if r.keras {
 		c1, c2 = c1/sqrt(c2), 1
 	}
-	decay := r.decay
-	if s.noDecay {
-		decay = 0
-	}
 	kernel.Adam(s.of(params), s.of(grads), s.of(slots[0]), s.of(slots[1]),
-		float32(rate), r.beta1, r.beta2, r.epsilon, c1, c2, decay)
+		float32(rate), r.beta1, r.beta2, r.epsilon, c1, c2, s.decay(r.decay))
 }
 
 // correction returns 1/(1 − beta^t), t = step+1: the factor that corrects a moment for its

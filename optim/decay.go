@@ -20,9 +20,17 @@ func (d Decay) validate() error {
 	return errors.Join(checkNotNegative("weight_decay", d.WeightDecay), d.excluded().validate())
 }
 
+// decay returns the coefficient of weight decay for a span, given that of its rule.
+func (s span) decay(coefficient float32) float32 {
+	if s.noDecay {
+		return 0
+	}
+	return float32(s.share * coefficient)
+}
+
 // shrink applies decoupled weight decay to a span, unless it is excluded: p = p − rate·decay·p.
 func shrink(s span, params []float32, rate float64, decay float32) {
-	if decay != 0 && !s.noDecay {
+	if decay = s.decay(decay); decay != 0 {
 		descend(s.of(params), s.of(params), float32(float32(rate)*decay))
 	}
 }

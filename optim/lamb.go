@@ -52,12 +52,10 @@ func (r *lamb) update(s span, params, grads []float32, slots [][]float32, rate f
 	c1, c2 := correction(r.beta1, step), correction(r.beta2, step)
 	for _, w := range r.windows {
 		if w.Lo >= s.lo && w.Hi <= s.hi {
-			t, decay := span{lo: w.Lo, hi: w.Hi}, r.decay
-			if r.noDecay.has(w) {
-				decay = 0
-			}
+			t := span{lo: w.Lo, hi: w.Hi, noDecay: r.noDecay.has(w), share: s.share}
+			decay := t.decay(r.decay)
 			if r.keras {
-				shrink(t, params, rate, decay)
+				shrink(t, params, rate, r.decay)
 				decay = 0
 			}
 			r.tensor(t.of(params), t.of(grads), t.of(slots[0]), t.of(slots[1]), rate, c1, c2, decay)

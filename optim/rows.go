@@ -15,5 +15,6 @@ func (o Optimizer) UpdateRows(rate float64, params, grads []float32, slots [][]f
 	if len(o.windows) != 1 || len(o.learned) != 1 || !o.ByPieces() {
 		panic("optim: UpdateRows needs one learned window, and no clipping")
 	}
-	o.rule.update(span{hi: len(params), noDecay: o.learned[0].noDecay}, params, grads, slots, rate, step)
+	rows := span{hi: len(params), noDecay: o.learned[0].noDecay, share: o.share}
+	o.rule.update(rows, params, grads, slots, rate, step)
 }

@@ -34,6 +34,33 @@ func TestEachWindowIsMovedInItsOwnWay(t *testing.T) {
 	}
 }
 
+func TestAShareScalesDecayAndPenalties(t *testing.T) {
+	rate := Constant(0.5)
+	specs := func(decay float64) []Spec {
+		return []Spec{
+			&SGD{LearningRate: rate, Decay: Decay{WeightDecay: decay}},
+			&RMSprop{LearningRate: rate, Rho: 0.9, Epsilon: 1e-7, Decay: Decay{WeightDecay: decay}},
+			&Adagrad{LearningRate: rate, Epsilon: 1, Decay: Decay{WeightDecay: decay}},
+			&AdamW{LearningRate: rate, Beta1: 0.9, Beta2: 0.9, Epsilon: 1, WeightDecay: decay},
+			&Lamb{LearningRate: rate, Beta1: 0.9, Beta2: 0.9, Epsilon: 1, WeightDecay: decay},
+		}
+	}
+	step := func(o Optimizer) []float32 {
+		p := []float32{2, -3}
+		o.Step(p, []float32{1, 4}, newSlots(o, 2), 0, 1)
+		return p
+	}
+	for _, build := range []func(Spec, []Window, float64) Optimizer{Over, OfKeras} {
+		for i, spec := range specs(1) {
+			got := step(build(spec, []Window{{Hi: 2, L1: 2, L2: 4}}, 0).ForShare(0.25))
+			want := step(build(specs(0.25)[i], []Window{{Hi: 2, L1: 0.5, L2: 1}}, 0))
+			if !slices.Equal(got, want) {
+				t.Errorf("%T: got %v, want %v", spec, got, want)
+			}
+		}
+	}
+}
+
 func TestOnlyTrainableWindowsAreClipped(t *testing.T) {
 	o := Over(&SGD{LearningRate: Constant(1)}, windows(), 5)
 	p := make([]float32, 9)

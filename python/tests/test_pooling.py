@@ -101,6 +101,20 @@ def test_each_batch_has_its_own_normalization_and_loss_and_the_same_weight(loss:
     assert flat([model.optimizer.iterations]) == len(batches(x, y))
 
 
+@pytest.mark.parametrize("loss", ["mse", own_mse])
+def test_decay_and_penalties_count_the_batches_of_a_short_update(loss: Any) -> None:
+    rate, decay, penalty = 0.1, 0.5, 0.25
+    layer = layers.Dense(1, use_bias=False, kernel_regularizer=keras.regularizers.L2(penalty))
+    model = stack((3,), layer, optimizer=optimizers.SGD(rate, weight_decay=decay), loss=loss)
+    wanted = flat(model.weights)
+    x, y = samples((MACHINES + 1) * BATCH)
+    fit(model, 0 * x, y, BATCH, **FAST_LINK)  # only the penalty has a gradient
+    for update, count in enumerate([MACHINES, 1]):
+        factor = 1 + (MACHINES - 1) * (update + 1) / 250
+        wanted *= 1 - rate * factor * (decay + 2 * penalty) * count / MACHINES
+    np.testing.assert_allclose(flat(model.weights), wanted, rtol=1e-5)
+
+
 def test_arrays_of_a_batch_may_differ_in_length() -> None:
     class Triplets(keras.Model):  # type: ignore[misc]
         def __init__(self) -> None:
@@ -192,6 +206,23 @@ def test_a_scaled_loss_and_a_moving_average_count_batches_too() -> None:
         fit(one, **data(x, y, False), epochs=2, **FAST_LINK)
     assert_moved_alike(model, peer, start)
     assert flat([scaled.iterations]) == 12
+
+
+@pytest.mark.parametrize("frequency", [None, 2 * MACHINES])
+def test_the_average_of_an_optimizer_counts_batches(frequency: int | None) -> None:
+    rate, momentum = 0.1, 0.8
+    optimizer = optimizers.SGD(rate, use_ema=True, ema_momentum=momentum, ema_overwrite_frequency=frequency)
+    layer = layers.Dense(1, use_bias=False, kernel_initializer="zeros")
+    model = stack((1,), layer, optimizer=optimizer, loss=lambda _, guess: -guess)  # the gradient is always -1
+    ones = np.ones(((2 * MACHINES + 1) * BATCH, 1), "float32")
+    fit(model, ones, ones, BATCH, **FAST_LINK)
+    weight = average = 0.0
+    for update, count in enumerate([MACHINES, MACHINES, 1]):
+        weight += rate * (1 + (MACHINES - 1) * (update + 1) / 250) * count / MACHINES
+        average = weight + (average - weight) * momentum**count if update else weight
+        if frequency == (update + 1) * MACHINES:
+            weight = average
+    np.testing.assert_allclose(flat(model.weights), [average], rtol=1e-5)  # a fit ends with the average
 
 
 class Teacher(keras.Model):  # type: ignore[misc]

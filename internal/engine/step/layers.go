@@ -129,7 +129,7 @@ func (l *layerTrainer) update(t *Task, s *State, a *Attempt, vd *Verdict, mean G
 	t.addToEpoch(s, a, vd)
 	t.weighShortUpdate(s, a, mean)
 	l.scheme.apply(t, s, a, mean.Dense, parallel)
-	t.updateTables(s, mean.Tables, parallel)
+	t.updateTables(s, a, mean.Tables, parallel)
 	exact.Commit(s.TrainExps, vd.scalar)
 }
 

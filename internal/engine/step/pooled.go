@@ -72,14 +72,21 @@ func (t *Task) rateFactor(s *State) float64 {
 	return 1 + float64((b.RateFactor-1)*progress)
 }
 
+// shareOfUpdate returns the steps that an update pools, as a share of the usual number. A round counts fully.
+func (t *Task) shareOfUpdate(a *Attempt) float32 {
+	if t.hasRounds() {
+		return 1
+	}
+	return float32(Steps(t, a)) / float32(t.pooledBatches())
+}
+
 // weighShortUpdate scales the mean gradient of layers if an update has pooled fewer steps than usual, so that each step
 // of an epoch has the same weight, also in the statistics of normalizations.
 func (t *Task) weighShortUpdate(s *State, a *Attempt, mean Gradient) {
-	steps := int(Steps(t, a))
-	if t.hasRounds() || steps == t.pooledBatches() {
+	share := t.shareOfUpdate(a)
+	if share == 1 {
 		return
 	}
-	share := float32(steps) / float32(t.pooledBatches())
 	scale := func(values []float32) { kernel.Blend(values, values, values, share, 0) }
 	for i, tensor := range t.Trained.Tensors() {
 		switch w := t.windows[i]; tensor.Use {

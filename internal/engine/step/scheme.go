@@ -212,9 +212,10 @@ func (everyStep) divisor(t *Task, a *Attempt) float64 {
 
 func (everyStep) gradient(mean []float32) []float32 { return mean }
 
-func (everyStep) apply(t *Task, s *State, _ *Attempt, mean []float32, parallel ParallelFor) {
+func (everyStep) apply(t *Task, s *State, a *Attempt, mean []float32, parallel ParallelFor) {
 	rate := t.rate(s, s.Step) * t.rateFactor(s)
-	u := t.Optimizer.Begin(rate, s.params[:s.dense], mean, s.slots[:s.denseSlots], t.updatesBefore(s))
+	optimizer := t.Optimizer.ForShare(t.shareOfUpdate(a))
+	u := optimizer.Begin(rate, s.params[:s.dense], mean, s.slots[:s.denseSlots], t.updatesBefore(s))
 	parallel(u.Len(), u.Do)
 }
 

@@ -40,6 +40,7 @@ def pooled(backend: Backend, model: Any, pooling: Pooling) -> Iterator[Logs]:
         stack.enter_context(_private.intercepted_in_subclasses(base, "stateless_apply", updates.stateless_apply))
         stack.enter_context(_private.intercepted(base, "iterations", updates.iterations))
         stack.enter_context(_private.intercepted_rates(updates.rate))
+        stack.enter_context(_private.intercepted_decay(updates.decay))
         yield {}
 
 
@@ -61,6 +62,7 @@ class _Updates:
         self.top = backend.context()
         self.batches: Any = None  # of the update, while an optimizer runs, which may call others
         self.running: list[Any] = []  # the optimizers within `apply`
+        self.is_decaying = False  # whether one of them is applying its weight decay
 
     def apply(self, original: Callable[..., Any], optimizer: Any, grads: Any, trainable_variables: Any = None) -> Any:
         if optimizer in self.running:  # a subclass calls its base
@@ -102,14 +104,28 @@ class _Updates:
         require(not optimizer.gradient_accumulation_steps, f"{cause}. Remove one of them")
         counter, pooling = _private.own_counter(optimizer), self.pooling
         before = ops.add(counter, 0)
-        decay, momentum = pooling.weight_decay(optimizer), pooling.momentum(optimizer.ema_momentum)
+        average = self._average_settings(optimizer) if optimizer.use_ema else {}
         self.running.append(optimizer)
         try:
-            with _changed(optimizer, weight_decay=decay, ema_momentum=momentum):
+            with _changed(optimizer, weight_decay=pooling.weight_decay(optimizer), **average):
                 yield
         finally:
             self.running.pop()
         counter.assign(before + ops.subtract(counter, before) * ops.cast(self.batches, counter.dtype))
+
+    def _average_settings(self, optimizer: Any) -> dict[str, Any]:
+        """Return the attributes with which the moving average of the weights keeps its pace in batches."""
+        most, frequency = self.pooling.batches, optimizer.ema_overwrite_frequency
+        momenta = ops.convert_to_tensor([optimizer.ema_momentum**count for count in range(most + 1)], "float32")
+        return {
+            "ema_momentum": ops.take(momenta, ops.cast(self.batches, "int32")),
+            "ema_overwrite_frequency": frequency and max(1, round(frequency / most)),
+        }
+
+    def decay(self, original: Callable[..., Any], optimizer: Any, *args: Any, **named: Any) -> Any:
+        """Keras multiplies the weight decay by the rate, so `rate` reduces it for an update with fewer batches."""
+        with _changed(self, is_decaying=True):
+            return original(optimizer, *args, **named)
 
     def iterations(self, original: Callable[[Any], Any], optimizer: Any) -> Any:
         count = original(optimizer)
@@ -121,4 +137,5 @@ class _Updates:
         with _changed(self, running=[]):  # a function of the user may read `iterations`
             rate = ops.cast(original(optimizer), "float32")
         progress = ops.minimum((ops.cast(optimizer.iterations, "float32") + 1) / self.pooling.warmup(optimizer), 1)
-        return rate * (1 + (self.pooling.rate_factor(optimizer) - 1) * progress)
+        rate = rate * (1 + (self.pooling.rate_factor(optimizer) - 1) * progress)
+        return rate * (self.batches / self.pooling.batches) if self.is_decaying else rate

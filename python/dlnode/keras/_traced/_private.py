@@ -69,6 +69,11 @@ def intercepted_rates(replacement: Callable[..., Any]) -> contextlib.AbstractCon
     return intercepted(BaseOptimizer, "_get_current_learning_rate", replacement)
 
 
+def intercepted_decay(replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
+    """Intercept the method through which each optimizer applies its weight decay."""
+    return intercepted_in_subclasses(BaseOptimizer, "_apply_weight_decay", replacement)
+
+
 def held_value(variable: Any) -> Any:
     """Return what a Keras variable holds, regardless of any scope: a tf.Variable, or an array of JAX."""
     return variable._value
