@@ -101,6 +101,16 @@ def test_each_batch_has_its_own_normalization_and_loss_and_the_same_weight(loss:
     assert flat([model.optimizer.iterations]) == len(batches(x, y))
 
 
+@pytest.mark.skipif(keras.backend.backend() != "tensorflow", reason="synchronized=True needs TensorFlow")
+def test_a_synchronized_normalization_sees_only_its_own_batch() -> None:
+    def train(synchronized: bool) -> Any:
+        model = network("sgd", "mse", layers.BatchNormalization(synchronized=synchronized))
+        fit(model, *samples(MACHINES * BATCH), BATCH, shuffle=False, **FAST_LINK)
+        return flat(model.weights)
+
+    np.testing.assert_array_equal(train(synchronized=True), train(synchronized=False))
+
+
 @pytest.mark.parametrize("loss", ["mse", own_mse])
 def test_decay_and_penalties_count_the_batches_of_a_short_update(loss: Any) -> None:
     rate, decay, penalty = 0.1, 0.5, 0.25

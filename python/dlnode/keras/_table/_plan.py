@@ -31,13 +31,13 @@ def plan(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
 def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directory: Path) -> Json:
     """Return the plan for whole batches, and adapt the job to it. A local step keeps the program's own rate."""
     question = job | t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
+    job["model"] = question["model"] = [_for_pooling(layer, pooling) for layer in job["model"]]
     fed = t.training.fed  # if its epochs have an unknown length, the plan has no rounds
     question["steps_per_epoch"] = (t.epochs.steps or fed.reader.steps or 0) if fed else t.epochs.ends()[0]
     if fed:
         question["feed"] = {"training": True, "largest_batch": job["batch"]["global"]}
     answer = ask(t, directory, question, "plan", "--pooled", f"--machines={pooling.batches}", sizing.link_flag)
     answer["notes"].insert(0, pooling.describe(answer, [t.optimizer]))
-    job["model"] = [_with_momentum(layer, pooling) for layer in job["model"]]
     if answer.get("sync", {}).get("local_steps", 1) > 1:
         return answer
     answer["batch"] |= {"rate_factor": pooling.rate_factor(t.optimizer), "rate_warmup": pooling.warmup(t.optimizer)}
@@ -46,9 +46,13 @@ def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directo
     return answer
 
 
-def _with_momentum(layer: Json, pooling: Pooling) -> Json:
+def _for_pooling(layer: Json, pooling: Pooling) -> Json:
+    """Return a layer of a job. A batch normalization sees each batch alone, and keeps its pace in samples."""
     fields = layer.get("batch_normalization")
-    return {"batch_normalization": fields | {"momentum": pooling.momentum(fields["momentum"])}} if fields else layer
+    if not fields:
+        return layer
+    unsynchronized = {name: value for name, value in fields.items() if name != "synchronized"}
+    return {"batch_normalization": unsynchronized | {"momentum": pooling.momentum(fields["momentum"])}}
 
 
 def _split(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
