@@ -70,10 +70,12 @@ func (cmd *jobProbeCommand) plan(programPath string) error {
 		return err
 	}
 	if cmd.cluster.Machines > 1 {
-		if err := traced.CheckPooled(file, cmd.cluster.Machines); err != nil {
+		plan, err := draft.PlanPooledProgram(file, cmd.cluster)
+		if err != nil {
 			return exit(codeUsage, err)
 		}
-		file.Steps = file.Steps[:1]
+		cmd.stdout.json(cmd.planAsJSON(plan))
+		return nil
 	}
 	step, err := traced.Divided(file)
 	if err != nil {
@@ -88,6 +90,9 @@ func (cmd *jobProbeCommand) printPlan(file *program.File, step *traced.Step) {
 }
 
 func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, results string) error {
+	if cmd.cluster.Machines > 1 {
+		return exit(codeUsage, errors.New("--machines cannot be combined with INPUTS"))
+	}
 	if err := protectInputs(results, sourcesAt(programPath, inputs)...); err != nil {
 		return err
 	}

@@ -48,6 +48,10 @@ type userStep struct {
 	gradient  float64 // elements
 	passes    float64 // forward and backward
 	undivided float64 // the part of passes that the microbatches of one batch cannot share
+
+	// earlySums has the lengths of the exchanges within a pooled step, such as the gradient of a GAN's discriminator.
+	// They are no part of gradient, since they are always exact, and no pass hides them.
+	earlySums []int
 }
 
 // stepOfLayers returns the step of a task whose work is w.
@@ -86,7 +90,32 @@ func stepOfProgram(file *program.File, step *traced.Step) userStep {
 	return s
 }
 
-func (s userStep) update() float64 { return float64(s.gradient * updateSeconds) }
+// withSumsOf returns the step with what the batches sum in its pooled form.
+func (s userStep) withSumsOf(pooled *traced.Step) userStep {
+	rounds := pooled.Report().Rounds
+	s.gradient = float64(rounds[len(rounds)-1].SumBytes / 4)
+	for _, round := range rounds[:len(rounds)-1] {
+		s.earlySums = append(s.earlySums, round.SumBytes/4)
+	}
+	return s
+}
+
+func (s userStep) update() float64 {
+	elements := s.gradient
+	for _, length := range s.earlySums {
+		elements += float64(length)
+	}
+	return float64(elements * updateSeconds)
+}
+
+// earlyExchanges returns the time for which the machines of a pooled step wait for earlySums.
+func (s userStep) earlyExchanges(l layout) float64 {
+	var w Work
+	for _, length := range s.earlySums {
+		w.addExchange(length)
+	}
+	return l.lockstep(w)
+}
 
 // alone returns the time of the step on one machine.
 func (s userStep) alone() float64 { return s.passes + s.update() }
@@ -171,7 +200,7 @@ func (s userStep) pooledGain(l layout, steps float64) Gain {
 	}
 	overheads := []overhead{
 		{"the uneven lengths of the batches", float64(s.passes * l.waiting(s.Work))},
-		{boundByNetwork(l.link), network},
+		{boundByNetwork(l.link), network + s.earlyExchanges(l)},
 		{boundByUpdate, s.update()},
 	}
 	extra := float64((samples - 1) * (s.passes + totalOf(overheads)))

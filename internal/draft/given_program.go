@@ -9,13 +9,30 @@ import (
 	"github.com/dlnode/dlnode/job"
 )
 
-// PlanProgram is PlanBatch for the train step of a file, given as traced.Divided returns it. Several machines always
-// pool its batches.
+// PlanPooledProgram is PlanBatch for several machines, which pool the batches of the first step of a file. It fails if
+// any step of the file cannot be pooled.
+func PlanPooledProgram(file *program.File, c Cluster) (BatchPlan, error) {
+	pooled, err := traced.Pooled(file, c.Machines)
+	if err != nil {
+		return BatchPlan{}, err
+	}
+	first := *file
+	first.Steps = file.Steps[:1]
+	divided, err := traced.Divided(&first)
+	if err != nil {
+		return BatchPlan{}, err
+	}
+	s := stepOfProgram(file, divided).withSumsOf(pooled)
+	p := planPooled(s, scope{mayQuantize: true}, c.Machines, c.link())
+	if p.Sync != nil && s.earlySums != nil {
+		p.Notes = append(p.Notes, "a gradient whose result the same step uses, as in a GAN, is not quantized")
+	}
+	return p, nil
+}
+
+// PlanProgram is PlanBatch for one machine and the train step of a file, given as traced.Divided returns it.
 func PlanProgram(file *program.File, step *traced.Step, c Cluster) BatchPlan {
 	s, may := stepOfProgram(file, step), scope{mayQuantize: true}
-	if c.Machines > 1 {
-		return planPooled(s, may, c.Machines, c.link())
-	}
 	microbatch, limit := step.DefaultMicrobatch()
 	batch := job.Batch{Global: step.BatchSize, Microbatch: microbatch}
 	p := BatchPlan{Batch: batch, Nodes: batch.Microbatches(), Limit: limit}

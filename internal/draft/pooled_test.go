@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -48,6 +49,27 @@ func TestPooledBatchesSendNoLessThanTheLinkAllows(t *testing.T) {
 		if got != c.want || p.Batch.Pooled != 8 || p.Batch.Global != 32 || p.Batch.Microbatch != 32 || p.Nodes != 8 {
 			t.Errorf("%s: got %+v with the sync %+v, want %+v", name, p, got, c.want)
 		}
+	}
+}
+
+func TestAGradientThatAPooledStepUsesItselfIsPricedAsExact(t *testing.T) {
+	t.Parallel()
+	plan := func(hasTwoGradients bool) BatchPlan {
+		file := testjobs.Traced{Pooled: 8, Coupled: hasTwoGradients, Features: 10000}.File()
+		p, err := PlanPooledProgram(file, Cluster{Machines: 8, Link: 10 * megabit})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	if one, two := plan(false), plan(true); one.Sync == nil || two.Gain.Factor > one.Gain.Factor/5 {
+		t.Errorf("one gradient has the plan %+v, and two have %+v", one, two)
+	}
+
+	gan := mobileNetStep
+	gan.earlySums = []int{10e6}
+	if p := planPooled(gan, scope{mayQuantize: true}, 8, Gigabit); p.Sync != nil {
+		t.Errorf("got the sync %+v, although the exact gradient takes most of the time", p.Sync)
 	}
 }
 

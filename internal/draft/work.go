@@ -44,6 +44,15 @@ func (w Work) trainingSamples(j *job.Job) int {
 // perSample returns the FLOPs of an average sample in a microbatch of some size.
 func (w Work) perSample(microbatch int) float64 { return w.FLOPs + w.PrefixFLOPs/float64(microbatch) }
 
+// addExchange counts an exchange that sums a vector of some length.
+func (w *Work) addExchange(length int) {
+	if length > step.LargeExchange {
+		w.Exchanges, w.SummedBits = w.Exchanges+2, w.SummedBits+float64(2*(64+32)*float64(length))
+	} else {
+		w.Exchanges, w.PartBits = w.Exchanges+1, w.PartBits+float64(64*length)
+	}
+}
+
 // withoutValidation returns a copy of a task's job that matches the result of measureWork, which counts only the
 // training samples.
 func withoutValidation(t *task.Task) *job.Job {
@@ -58,11 +67,7 @@ func measureWork(ctx context.Context, t *task.Task, microbatch int) (Work, error
 	m := t.Model
 	w := Work{Samples: t.Train.Len(), Params: t.Trained.NumDenseParams(), FLOPs: forwardFLOPs(t.Trained)}
 	for _, length := range t.Trained.Exchanges() {
-		if length > step.LargeExchange {
-			w.Exchanges, w.SummedBits = w.Exchanges+2, w.SummedBits+float64(2*(64+32)*length)
-		} else {
-			w.Exchanges, w.PartBits = w.Exchanges+1, w.PartBits+float64(64*length)
-		}
+		w.addExchange(length)
 	}
 	_, hasColumns := t.Job.Data.(*dataset.CSV)
 	w.IsTable = hasColumns && t.Job.Pretrained == nil

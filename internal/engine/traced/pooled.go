@@ -31,19 +31,22 @@ func (p *Program) pooledPlan(described *program.Step, f *program.Function) (*div
 	return divide.NewPooled(f, pooling, p.config.Numerics)
 }
 
-// CheckPooled returns an error unless the steps of a file can pool some batches. The first is that of a full training
-// batch.
-func CheckPooled(file *program.File, batches int) error {
+// Pooled returns the first step of a file, which is that of a full training batch, as it pools some batches. The step
+// is not compiled. Pooled fails unless all steps of the file can pool them.
+func Pooled(file *program.File, batches int) (*Step, error) {
 	if len(file.Steps) == 0 {
-		return errors.New("the program has no steps")
+		return nil, errors.New("the program has no steps")
 	}
 	size := file.Steps[0].BatchSize
 	c := Config{Batch: size, Microbatch: size, Pooled: batches, Numerics: numerics.Newest, isProbe: true}
 	for _, step := range file.Steps {
 		c.LargestTest = max(c.LargestTest, step.BatchSize)
 	}
-	_, err := newDivided(file, c)
-	return err
+	p, err := newDivided(file, c)
+	if err != nil {
+		return nil, err
+	}
+	return p.Main, nil
 }
 
 // checkPooledSteps returns an error unless any batches of one kind can share a state change.
