@@ -88,10 +88,11 @@ class _Updates:
         cause = "an optimizer within a loop or a branch cannot pool the gradients of several batches"
         require(self.backend.context() == self.top, f"{cause}. {_REMEDY}")
         dense = [None if gradient is None else self.backend.dense(gradient) for gradient in gradients]
-        terms = [ops.ones((), "float32"), *(ops.cast(g, "float32") for g in dense if g is not None)]
+        terms = [ops.cast(g, "float32") for g in dense if g is not None]
         with self.backend.named_scope(POOL_SCOPE):
-            sums = iter(self.backend.barrier(terms))
-        self.batches = next(sums)
+            # The count is last, so that it does not shift the gradients, whose quantization depends on their places.
+            *totals, self.batches = self.backend.barrier([*terms, ops.ones((), "float32")])
+        sums = iter(totals)
         try:
             yield [None if g is None else ops.cast(next(sums) * (1 / self.pooling.batches), g.dtype) for g in dense]
         finally:
