@@ -283,7 +283,7 @@ func (c convBack) run(w *Workspace, some int, room []float32) []float32 {
 	if c.inner {
 		c.dx = w.otherGrad(w.n * in)
 	}
-	if c.inner && !c.frozen && c.splitsInHalves(w) {
+	if c.inner && !c.frozen && c.pooled == nil && c.splitsInHalves(w) { // a pooling would need d of the whole batch
 		c.begin(w, w.n)
 		inHalves(w, c.together(), c)
 		c.before.addGradients(&w.scratch, c.dx, c.x[:w.n*in])
