@@ -96,7 +96,7 @@ def test_a_loop_with_checked_indices_is_still_divided(tmp_path: Path) -> None:
     model.add_weight(())  # a program needs one
     file = capture(model, (integers(4, 9), None, None)).file
     assert len(json.loads(file)["steps"][0]["assertions"]) == 3
-    assert plan_step(tmp_path, file, 1)["notes"] == []
+    assert plan_step(tmp_path, file)["notes"] == []
 
 
 def test_operations_with_equal_seeds_draw_equal_numbers_in_each_step() -> None:
