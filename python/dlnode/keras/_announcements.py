@@ -68,7 +68,7 @@ def _describe_gain(forecast: Json, machines: int) -> str:
         return text
     if pooled < _WORTH_A_CHANGE * gain:
         return f"{text}. machines={machines} would not help either"
-    return f"{text}. With machines={machines}, {_EFFECT}, expect about {pooled:.1f}"
+    return f"{text}. With machines={machines}, {_EFFECT}, expect up to {pooled:.1f} in a long run"
 
 
 def _idle_nodes(plan: Json, size: int, sizing: Sizing) -> str:
