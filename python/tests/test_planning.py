@@ -11,8 +11,8 @@ import pytest
 from common import fit, flat, floats, hash_of, stack
 from dlnode._data import _blocks
 from dlnode._run._process import Placement
-from dlnode.keras._announcements import little_gain
-from dlnode.keras._arguments import Sizing
+from dlnode.keras._announcements import few_updates, little_gain
+from dlnode.keras._arguments import Epochs, Sizing
 from keras import callbacks, layers, ops
 
 EIGHT_HOSTS = Placement(hosts=[f"{name}.invalid" for name in "abcdefgh"])  # only counted
@@ -60,3 +60,11 @@ def test_a_pooled_plan_is_announced_only_if_it_gains_little(tmp_path: Path) -> N
 
     assert said(1.25) == "expect a speedup of only about 1.2 from 8 machines, because of the link"
     assert not said(5)
+
+
+def test_a_pooled_fit_with_few_updates_is_announced() -> None:
+    short, long = (Epochs(range(count), None, 1, samples=2000, batch_size=32) for count in (2, 25))
+    assert "at most 16 updates" in few_updates(short, 8)
+    assert not few_updates(short, 1)
+    assert not few_updates(long, 8)
+    assert not few_updates(Epochs(range(2), None, 1, is_fed=True), 8)

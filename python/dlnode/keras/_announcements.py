@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import shlex
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from dlnode.keras._choice import Choice
 
 _WORTH_A_MACHINE = 0.4  # the least that each further one should add to the speedup
 _WORTH_A_CHANGE = 1.2  # the least factor for which machines= is advised
+_FEW_UPDATES = 200  # in which the scaled rate hardly makes up for the steps that pooling saves
 _EFFECT = "which gives each whole batches and changes the model"
 
 
@@ -34,6 +36,8 @@ def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing:
         say(note)
     if run.result:
         return
+    if text := few_updates(choice.t.epochs, choice.t.pooled_batches):
+        say(text)
     fed = [(data.name, data.source.fed.reason) for data in request.data if data.source and data.source.fed]
     if text := little_gain(plan, run.path, placement, sizing) or _idle_nodes(plan, placement.size, sizing):
         say(text)
@@ -44,6 +48,16 @@ def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing:
         fate = "wait for its callbacks" if request.callbacks.needs_weights else "keep training"
         fate = "keep a checkpoint and wait for its data" if fed else fate
         say(f"if Python is killed, the machines {fate}. To stop them: {stop}")
+
+
+def few_updates(epochs: Epochs, pooled: int) -> str:
+    """Return a warning if a fit that pools some batches is known to be short."""
+    if pooled == 1 or (epochs.is_fed and not epochs.steps):
+        return ""
+    updates = len(epochs.numbers) * math.ceil((epochs.steps or epochs.batches) / pooled)
+    if updates >= _FEW_UPDATES:
+        return ""
+    return f"with machines=, the fit has at most {updates} updates, so it will probably end worse. Raise epochs"
 
 
 def little_gain(plan: Json, run: Path, placement: Placement, sizing: Sizing) -> str:

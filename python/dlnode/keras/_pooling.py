@@ -46,7 +46,8 @@ class Pooling:
             text = f"{self.batches} workers take up to {steps} steps each on their own batches of {size} samples"
             return f"with machines=, {text}, and then average their weights, because the link is too slow for more"
         factors = dict.fromkeys(
-            f"{self.rate_factor(optimizer):.3g} times the program's after {self.warmup(optimizer)} updates"
+            f"{self.rate_factor(optimizer):.3g} times the program's "
+            f"once its optimizer has made {self.warmup(optimizer)} updates"
             for optimizer in optimizers
         )
         sentences = [
@@ -54,7 +55,9 @@ class Pooling:
             f"The learning rate is {' or '.join(factors)}",
             "Schedules, weight decay and BatchNormalization keep their pace in samples",
         ]
-        return ". ".join(sentences + (["The link needs gradients of 4 bits"] if steps else []))
+        if steps:
+            sentences.append("Gradients are rounded to 4 bits to suit link=, which is 1Gbit by default")
+        return ". ".join(sentences)
 
 
 def _is_sgd(optimizer: Any) -> bool:
