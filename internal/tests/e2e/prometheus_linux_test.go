@@ -29,7 +29,9 @@ func (f *fleet) startPrometheus() *prometheus {
 	f.t.Helper()
 	p := &prometheus{f: f, dir: filepath.Join(f.dir, "prometheus"), addr: ports.Reserve(f.t)}
 	check(f.t, os.CopyFS(p.dir, os.DirFS(monitoring)))
-	p.write("prometheus.yaml", strings.Replace(readFile(f.t, monitoring+"prometheus.yaml"), "15s", "200ms", 1))
+	config := strings.Replace(readFile(f.t, monitoring+"prometheus.yaml"), "15s", "200ms", 1)
+	// Prometheus misses a change of its targets between its first reading and the start of its watch.
+	p.write("prometheus.yaml", strings.Replace(config, "- files:", "- refresh_interval: 1s\n        files:", 1))
 	for file, flag := range map[string]string{"token": "--http-token", "ca.pem": "--http-ca"} {
 		p.write(file, dlnode(f.t, "secret", flag, "--secret-file", filepath.Join(f.dir, "secret")))
 	}
