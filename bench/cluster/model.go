@@ -19,7 +19,7 @@ import (
 type model struct {
 	machines int
 	cores    int           // of each machine
-	gain     float64       // speed of a machine over that of one thread; 0 if it is not known yet, which counts as cores
+	gain     float64       // speed of a machine over that of one thread; 0 if unknown, which counts as cores
 	slow     float64       // speed of the last machine; that of the others is 1
 	link     rate          // of each machine, in each direction
 	latency  time.Duration // from one machine to another, one way

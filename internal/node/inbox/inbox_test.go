@@ -281,7 +281,9 @@ func TestACorruptCopyIsCopiedAgain(t *testing.T) {
 
 func TestACorruptFeedGivesAnErrorOnEachMachineOnceItIsNeeded(t *testing.T) {
 	t.Parallel()
-	truncate := func(size int64) func(string) error { return func(path string) error { return os.Truncate(path, size) } }
+	truncate := func(size int64) func(string) error {
+		return func(path string) error { return os.Truncate(path, size) }
+	}
 	edit := func(change func([]byte) []byte) func(string) error {
 		return func(path string) error {
 			data, err := os.ReadFile(path)

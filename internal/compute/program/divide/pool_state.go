@@ -131,7 +131,7 @@ func (p *pooler) followMeans(variables []int, next []value) (followers []int, is
 }
 
 // substituted returns a copy of own in which substitute has chosen each value v of the function, in their order. It
-// gets what the earlier choices make of v. An operation is computed anew only if all its operands are then shared.
+// gets what the earlier choices make of v. An operation is computed again only if all its operands are then shared.
 func (p *pooler) substituted(substitute func(v, derived value) value) []value {
 	values := slices.Clone(p.own)
 	for v := range p.from.Inputs {
