@@ -16,6 +16,11 @@ type Feed struct {
 	// The largest number of samples in a batch of the feed, from batch.global to 1048576. A model with synchronized
 	// layers needs memory for that many.
 	LargestBatch int `yaml:"largest_batch"`
+	// Whether each epoch is an independent call of the writer: its result depends only on the variables with which it
+	// begins and on its batches, and not on the earlier epochs of the run. A training batch then has at most
+	// batch.global samples. An epoch with a validation counts as a call that only evaluates, and its state is not
+	// handed over. This needs a program.
+	Calls bool `yaml:"calls,later,omitempty"`
 }
 
 // feed checks the feed, and the fields that cannot be combined with one.
@@ -26,6 +31,8 @@ func (c *checker) feed(j *Job) {
 	}
 	c.check("feed",
 		field.Check(f.Training || f.Validation, "training", false, "true, unless validation is"),
+		field.Check(!f.Calls || f.Training && j.Program != nil, "calls", true,
+			"false, unless a program trains on the feed"),
 		field.Between("largest_batch", f.LargestBatch, min(j.Batch.Global, maxGlobalBatch), maxGlobalBatch))
 	if arrays, isArrays := j.Data.(*dataset.Arrays); !isArrays && j.Data != nil {
 		c.check("", field.Check(false, "data", j.Data.Kind(), "arrays, since the job has a feed"))

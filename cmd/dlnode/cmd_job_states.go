@@ -26,10 +26,13 @@ type jobStatesCommand struct {
 }
 
 // A stateRequest asks for the state after a step. The answer has the key "dir" with a checkpoint.
+// With OnlyLogs, it has the key "logs" instead, with the values that batch_logs reports for that step.
 type stateRequest struct {
 	Step    uint64         `json:"step"`
 	From    string         `json:"from"`    // a checkpoint that replaces the last answer or the initial state
 	History []report.Epoch `json:"history"` // the whole history of From, which may have a short one
+
+	OnlyLogs bool `json:"only_logs"`
 }
 
 func newJobStatesCommand(m *Main) *cobra.Command {
@@ -72,25 +75,29 @@ func (cmd *jobStatesCommand) serve(ctx context.Context, jobFile, output string) 
 		} else if err != nil {
 			return err
 		}
-		dir, err := cmd.answer(ctx, request)
+		answer, err := cmd.answer(ctx, request)
 		if err != nil {
 			return fmt.Errorf("recomputing the state after step %d: %w", request.Step, err)
 		}
-		cmd.stdout.jsonLine(map[string]string{"dir": dir})
+		cmd.stdout.jsonLine(answer)
 	}
 }
 
-func (cmd *jobStatesCommand) answer(ctx context.Context, request stateRequest) (dir string, err error) {
+func (cmd *jobStatesCommand) answer(ctx context.Context, request stateRequest) (map[string]any, error) {
 	if cmd.run == nil || request.From != "" {
 		if err := cmd.startRun(request); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 	state, err := step.StateAfter(ctx, cmd.run, request.Step)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	return cmd.out.Put(state)
+	if request.OnlyLogs {
+		return map[string]any{"logs": step.LastLogs(cmd.run)}, nil
+	}
+	dir, err := cmd.out.Put(state)
+	return map[string]any{"dir": dir}, err
 }
 
 func (cmd *jobStatesCommand) startRun(request stateRequest) (err error) {

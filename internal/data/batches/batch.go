@@ -103,7 +103,7 @@ func (l *Label) Check(mostSamples int) error {
 	case l.Flags&^allFlags != 0:
 		return fmt.Errorf("it has the unknown flags %#x", l.Flags&^allFlags)
 	case l.Samples < 0 || l.Samples > mostSamples:
-		return fmt.Errorf("it has %d samples, but feed.largest_batch is %d", l.Samples, mostSamples)
+		return fmt.Errorf("it has %d samples, but the job allows %d (see feed.largest_batch)", l.Samples, mostSamples)
 	case l.Samples == 0 && !(l.Has(Validates) && l.Has(IsLast)):
 		return errors.New("it has no samples")
 	case !(l.Rate >= 0) || math.IsInf(l.Rate, 0):
@@ -156,6 +156,13 @@ type Batch struct {
 	partSamples int
 	partHashes  []byte                     // nil in version 1, whose only part is in the head
 	parts       []atomic.Pointer[[][]byte] // the values in each tensor; nil while the part is missing
+}
+
+// Key returns a number that depends on the values of the first part, and not on the place of the batch in its feed.
+func (b *Batch) Key() uint64 {
+	var key [8]byte
+	copy(key[:], b.partHashes)
+	return binary.LittleEndian.Uint64(key[:])
 }
 
 // Read copies sample i. It returns an error if that is missing. So it does if a value is not finite, unless the layout

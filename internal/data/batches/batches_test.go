@@ -65,7 +65,7 @@ func TestInvalidBlocksAreRejected(t *testing.T) {
 		"follow its last":     append(slices.Clone(valid), 0),
 		"not match its hash":  flipped,
 		"unknown flags":       blockOf(Label{Flags: 1 << 9, Samples: 2}, 1),
-		"largest_batch is 3":  blockOf(Label{Samples: 4}, 1),
+		"the job allows 3":    blockOf(Label{Samples: 4}, 1),
 		"no samples":          blockOf(Label{}, 1),
 		"learning rate is -1": blockOf(Label{Samples: 2, Rate: -1}, 1),
 		"sample 1 is NaN":     blockOf(Label{Samples: 2}, float32(math.NaN())),

@@ -43,6 +43,7 @@ type Attempt struct {
 	isReplay  bool            // exchanged is complete, from an earlier computation
 
 	// These are set by Bind.
+	stepInEpoch     uint64 // only with calls
 	validationBatch uint64 // the number of the batch that an evaluation consumes
 	checkedStep     uint64 // whose microbatches are spot-checked, unless the attempt is an update
 	hasIdlePasses   bool   // its passes compute nothing, so equal spot checks do not show that the ranks are correct
@@ -136,6 +137,9 @@ func FarewellAttempt(t *Task, s *State) *Attempt {
 func Bind(t *Task, s *State, a *Attempt) error {
 	if a.Kind == Evaluate {
 		a.validationBatch = s.Feed.ValidationBatches
+	}
+	if t.Feed.Calls {
+		a.stepInEpoch = s.Step - s.lastEpochEnd()
 	}
 	return t.trainer.bind(t, s, a)
 }

@@ -77,6 +77,7 @@ func (t *Task) endEpochs(s *State) {
 		s.History = append(s.History, e)
 	}
 	clear(s.Running)
+	t.endCall(s)
 	s.setNext(Evaluate) // also without validation, so that the best weights are those of the model
 	if !t.Validates() {
 		t.decideNext(s)

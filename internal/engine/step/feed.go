@@ -150,7 +150,7 @@ func CheckLabel(t *Task, a *Attempt) error {
 		return fmt.Errorf("it does not match the %d batches that it pools", len(each))
 	}
 	for i := range each {
-		if err := cmp.Or(checkKind(a.Kind, &each[i]), each[i].Check(t.Feed.LargestBatch)); err != nil {
+		if err := cmp.Or(checkKind(a.Kind, &each[i]), each[i].Check(t.largestBatch(a.Kind))); err != nil {
 			return err
 		}
 	}

@@ -227,7 +227,7 @@ func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums) {
 	if !t.hasVirtualWorkers(a) {
 		return
 	}
-	mean, noise := op.Finish, t.noise(a.Step, ofMean)
+	mean, noise := op.Finish, t.noise(a, ofMean)
 	op.Align = kernel.QuantizeBlock
 	op.Finish = func(lo, hi int, total []float64, headers [][]byte, out []float32) uint64 {
 		sum := mean(lo, hi, total, headers, out)

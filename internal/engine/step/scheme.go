@@ -85,7 +85,7 @@ func ExchangedLen(t *Task) int { return SumLen(t) + t.ExchangedParams() - t.Trai
 func (t *Task) maxUpdateSamples() int {
 	samples := t.Plan.Global
 	if t.Feed.Training {
-		samples = t.Feed.LargestBatch
+		samples = t.largestBatch(Update)
 	}
 	samples *= t.pooledBatches()
 	if s := t.Job.Sync; s != nil {
@@ -106,14 +106,17 @@ func (t *Task) maxEvaluatedSamples() int {
 // than the usual one.
 func (t *Task) maxUnits() int {
 	if t.Feed.Training {
-		return t.mostFedMicrobatches()
+		return t.fedMicrobatches(t.largestBatch(Update))
 	}
 	return MostUnits(t)
 }
 
 // mostFedMicrobatches returns the most microbatches of an attempt that consumes batches.
-func (t *Task) mostFedMicrobatches() int {
-	return t.pooledBatches() * t.planOf(&batches.Label{Samples: t.Feed.LargestBatch}).Microbatches()
+func (t *Task) mostFedMicrobatches() int { return t.fedMicrobatches(t.Feed.LargestBatch) }
+
+// fedMicrobatches returns the most microbatches of an attempt whose batches have so many samples.
+func (t *Task) fedMicrobatches(samples int) int {
+	return t.pooledBatches() * t.planOf(&batches.Label{Samples: samples}).Microbatches()
 }
 
 // plannedCount returns the number of samples in steps [first, first+steps).

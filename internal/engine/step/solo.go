@@ -226,6 +226,14 @@ func StateAfter(ctx context.Context, r *Solo, step uint64) (*checkpoint.Snapshot
 	return Snapshot(r.task, r.state), nil
 }
 
+// LastLogs returns the running means of the loss and the metrics after the last step of a Solo.
+func LastLogs(r *Solo) []report.Number {
+	if s := r.state; len(s.History) > 0 && s.lastEpochEnd() == s.Step {
+		return s.History[len(s.History)-1].Train
+	}
+	return EpochMeans(r.task, r.state)
+}
+
 // next makes attempts at the next state change until one succeeds.
 func (r *Solo) next(ctx context.Context) error {
 	a := NextAttempt(r.task, r.state)

@@ -126,7 +126,7 @@ func (w *worker) contribute(unit, lo, hi int, from []float32) {
 	w.timed(&w.roundTime, func() {
 		const block = kernel.QuantizeBlock
 		first, end := lo/block, (hi+block-1)/block
-		q := quantizing{t, t.noise(w.attempt.Step, unit), result, from, lo, hi}
+		q := quantizing{t, t.noise(w.attempt, unit), result, from, lo, hi}
 		kernel.Share(&w.scratch, w.scratch.Dynamic(6*kernel.PassCost(hi-lo)), end-first, q, quantizing.blocks)
 		if !w.checking {
 			w.round(lo, result[lo:hi])
@@ -157,9 +157,9 @@ func (q quantizing) blocks(_ *kernel.Scratch, first, end int) {
 // ofMean stands for the mean of all virtual workers, in Task.noise.
 const ofMean = -1
 
-// noise returns the random stream that quantizes a virtual worker's contribution to the update that starts at step.
-func (t *Task) noise(step uint64, unit int) rng.Stream {
-	return rng.New(t.Job.Seed, rng.Quantize, t.stepKey(step), uint64(unit+1), 0)
+// noise returns the random stream that quantizes a virtual worker's contribution to an update.
+func (t *Task) noise(a *Attempt, unit int) rng.Stream {
+	return rng.New(t.Job.Seed, rng.Quantize, t.updateKey(a), uint64(unit+1), 0)
 }
 
 // tableNoise is noise for one of the sparse tables.

@@ -39,7 +39,10 @@ func (n *Node) willOfferEpoch() bool {
 // offersEpoch reports whether the running attempt must offer the state before its commit. With a feed, the reader may
 // write the next batch only once it has that state, so the pause between the two epochs offers it.
 func (n *Node) offersEpoch() bool {
-	return n.offersEpochs && step.IsAtEpochEnd(n.state) && (!n.task.HasFeed() || n.gen.attempt.Kind == step.Pause)
+	if !n.offersEpochs || !step.IsAtEpochEnd(n.state) || step.HasOnlyEvaluated(n.task, n.state) {
+		return false
+	}
+	return !n.task.HasFeed() || n.gen.attempt.Kind == step.Pause
 }
 
 // offerEpoch offers the state, and pauses the commit that would change it.
