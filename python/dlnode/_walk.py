@@ -124,7 +124,7 @@ def _of_code(
     owner: str, code: types.CodeType, variables: dict[str, Any], module: dict[str, Any]
 ) -> Iterator[tuple[str, Any]]:
     """Yield some variables of a function. If it is the user's, add its code and the globals that this names."""
-    codes = [] if _is_installed(code.co_filename) else list(_nested(code))
+    codes = [] if is_installed(code.co_filename) else list(nested_code(code))
     names = list(dict.fromkeys(name for each in codes for name in each.co_names))
     yield from ((f"the code of {owner}", each) for each in codes)
     pending = collections.deque([*variables.items(), *((name, module[name]) for name in names if name in module)])
@@ -133,31 +133,31 @@ def _of_code(
         name, value = pending.popleft()
         if not isinstance(value, types.ModuleType):
             yield f"{name} of {owner}", value
-        elif value not in opened and not _is_library(value):
+        elif value not in opened and not is_library(value):
             opened.add(value)
             pending += ((f"{name}.{member}", vars(value)[member]) for member in names if member in vars(value))
 
 
-def _nested(code: types.CodeType) -> Iterator[types.CodeType]:
+def nested_code(code: types.CodeType) -> Iterator[types.CodeType]:
     yield code
     for constant in code.co_consts:
         if isinstance(constant, types.CodeType):
-            yield from _nested(constant)
+            yield from nested_code(constant)
 
 
 def is_of_library(kind: type) -> bool:
     """Report whether Python or an installed package defines a class."""
     module = sys.modules.get(kind.__module__)
-    return module is not None and _is_library(module)
+    return module is not None and is_library(module)
 
 
-def _is_library(module: types.ModuleType) -> bool:
+def is_library(module: types.ModuleType) -> bool:
     file = vars(module).get("__file__")
-    return module.__name__ != "__main__" and (not file or _is_installed(file))
+    return module.__name__ != "__main__" and (not file or is_installed(file))
 
 
 @functools.cache
-def _is_installed(file: str) -> bool:
+def is_installed(file: str) -> bool:
     """Report whether a file belongs to Python or to a package, which may lie anywhere after `pip install --target`."""
     records = (glob.glob(f"{glob.escape(str(package))}-*.dist-info") for package in Path(file).parents)
     return file.startswith(_LIBRARIES) or any(records)

@@ -14,6 +14,7 @@ import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, hash_of, regression, stack, tokens
 from dlnode._data import _blocks, _encoding, _pace
 from dlnode.keras import DifferenceWarning, ProgramError
+from dlnode.keras._callbacks._follow import REMEDIES
 from keras import callbacks, layers
 from keras.src.legacy.preprocessing.image import ImageDataGenerator
 
@@ -313,11 +314,11 @@ def test_the_advice_names_the_source_or_the_link() -> None:
         feeder: Any = SimpleNamespace(samples=1000, seconds=reading, last_step=None, has_been_full=is_full)
         feeder.has_lacked_space = False
         feeder.position, feeder.tracing_seconds, feeder.programs = _blocks.Position(), tracing, {b"step"}
-        pace, texts = _pace.Pace(feeder, is_remote=True), []
+        pace, texts = _pace.Pace(feeder, True, REMEDIES), []
         for turn in range(3):  # the nodes had waited for an hour before this process began
             feed = {"samples": 1000 * turn, "seconds": 2 * turn, "waited_seconds": 3600 + waited * turn}
             feed["copy_seconds"] = copying * turn
-            texts.append(pace.advice({"node": "a", "generation": 0, "step": 1 + turn, "feed": feed}) or "")
+            texts.append(pace.advice({"node": "a", "generation": 0, "step": 1 + turn, "feed": feed}, 0) or "")
         assert sum(map(bool, texts)) <= 1
         return "".join(texts)
 
@@ -332,7 +333,7 @@ def test_the_advice_names_the_source_or_the_link() -> None:
 
 def test_a_wait_for_a_lost_node_gives_no_advice() -> None:
     feeder: Any = SimpleNamespace(position=_blocks.Position(), has_lacked_space=False)
-    pace = _pace.Pace(feeder, is_remote=True)
+    pace = _pace.Pace(feeder, True, REMEDIES)
     for generation, step, waited in (1, 1, 0), (1, 2, 0), (2, 2, 0), (2, 3, 15), (2, 9, 15):
         feed = {"samples": 1000 * step, "seconds": step, "waited_seconds": waited, "copy_seconds": 0}
-        assert not pace.advice({"node": "a", "generation": generation, "step": step, "feed": feed})
+        assert not pace.advice({"node": "a", "generation": generation, "step": step, "feed": feed}, 0)

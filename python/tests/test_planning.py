@@ -10,8 +10,9 @@ import keras
 import pytest
 from common import fit, flat, floats, hash_of, stack
 from dlnode._data import _blocks
+from dlnode._run._gain import little_gain
 from dlnode._run._process import Placement
-from dlnode.keras._announcements import few_updates, little_gain
+from dlnode.keras._announcements import few_updates
 from dlnode.keras._arguments import Epochs, Sizing
 from keras import callbacks, layers, ops
 
@@ -47,16 +48,16 @@ def test_a_small_gain_is_announced_with_that_of_machines(loss: Any, tmp_path: Pa
     model = stack((1024, 64), layers.Dense(512, "relu"), layers.Dense(512), layers.Dense(1), loss=loss)
     fit(model, floats(8, 1024, 64), floats(8, 1024, 1), batch_size=8, dir=tmp_path)
     run, unplanned = tmp_path / "fit-1", Sizing(1, None, None)
-    said = little_gain({}, run, EIGHT_HOSTS, unplanned)
+    said = little_gain({}, run, EIGHT_HOSTS, 1)
     assert said.startswith("expect a speedup of only about 1.")
     assert "from 8 machines, because of the all-reduce of the gradient on 1 Gbit/s. With machines=8" in said
-    assert not little_gain({}, run, Placement(nodes=8), unplanned)
+    assert not little_gain({}, run, Placement(nodes=8), 1)
 
 
 def test_a_pooled_plan_is_announced_only_if_it_gains_little(tmp_path: Path) -> None:
     def said(gain: float) -> str:
         plan = {"nodes": 8, "gain": gain, "bound": "the link"}
-        return little_gain(plan, tmp_path, EIGHT_HOSTS, Sizing(8, None, None))
+        return little_gain(plan, tmp_path, EIGHT_HOSTS, 8)
 
     assert said(1.25) == "expect a speedup of only about 1.2 from 8 machines, because of the link"
     assert not said(5)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dlnode._data._feeder import Feeder
+from collections.abc import Sized
+from typing import NamedTuple, Protocol
+
 from dlnode._json import Json
 
 _LEAST_SECONDS = 5  # of training and waiting, before the rates mean something
@@ -10,18 +12,44 @@ _LEAST_WAIT = 0.25  # the fraction of the time from which the feed counts as the
 _NEARLY = 1.25  # a source that is at most so many times as fast as the feed is its bound
 
 
+class Feeder(Protocol):
+    """What the writer of a feed knows of its own speed. The class in _feeder describes these."""
+
+    samples: int
+    seconds: float
+    tracing_seconds: float
+    has_been_full: bool
+    last_step: int | None
+
+    @property
+    def programs(self) -> Sized: ...
+
+    @property
+    def has_lacked_space(self) -> bool: ...
+
+
+class Remedies(NamedTuple):
+    """The advice in the terms of a front end."""
+
+    for_reading: str
+    for_scaling: str
+
+
 class Pace:
     """Compares the speeds of the nodes and of Python, since the nodes have begun to train on this process's batches."""
 
-    def __init__(self, feeder: Feeder, is_remote: bool) -> None:
-        self.feeder, self.is_remote = feeder, is_remote
+    def __init__(self, feeder: Feeder, is_remote: bool, remedies: Remedies) -> None:
+        self.feeder, self.is_remote, self.remedies = feeder, is_remote, remedies
         self.first: Json | None = None  # the progress report with which the comparison begins
         self.generation = self.view_step = 0  # of the latest view, and the step at which it was first reported
         self.has_advised = False
 
-    def advice(self, progress: Json) -> str | None:
-        """Return a message if a progress report is the first to show that the nodes wait much."""
-        if self.has_advised or not progress.get("feed") or progress["step"] <= self.feeder.position.steps:
+    def advice(self, progress: Json, first_step: int) -> str | None:
+        """Return a message if a progress report is the first to show that the nodes wait much.
+
+        An earlier process has written the batches before `first_step`.
+        """
+        if self.has_advised or not progress.get("feed") or progress["step"] <= first_step:
             return None
         if self.feeder.has_lacked_space:  # that wait is part of all rates
             return None
@@ -50,13 +78,12 @@ class Pace:
             return f"Python traces a step for each new shape of a batch ({cost}). Fewer shapes shorten that time"
         read = feeder.samples / feeder.seconds
         if read < (_NEARLY if is_copying else 2) * delivered:
-            remedy = "Read in parallel (workers= of a PyDataset, num_parallel_calls= of map), cache what is not random"
-            return f"Python reads {read:,.0f}. {remedy}, or augment with layers such as RandomFlip"
+            return f"Python reads {read:,.0f}. {self.remedies.for_reading}"
         if is_copying and self.is_remote:
             remedy = "Run Python closer to the machines, or yield pixels of at most 256 levels, which take a byte each"
             return f"the link from Python carries {delivered:,.0f}. {remedy}"
         if is_copying:
-            remedy = "Yield uint8 images and scale them with a Rescaling layer, or free some CPU cores"
+            remedy = f"Yield uint8 images and {self.remedies.for_scaling}, or free some CPU cores"
             return f"they read and verify {delivered:,.0f}. {remedy}"
         if feeder.last_step is not None:
             return f"get {delivered:,.0f}, since the feed waits for the callbacks for batches. Use larger batches"

@@ -57,7 +57,7 @@ class Samples:
     def example(self, batch: Batch) -> dict[str, Any]:
         """Return the job's arrays for any batch, rounded. The nodes compute spot checks on them."""
         samples = size_of(batch)
-        columns = [_column(array, samples) for array in batch]
+        columns = [rows_of(array, samples) for array in batch]
         columns += [np.zeros((samples, math.prod(shape)), "uint8") for shape in self.shapes[len(columns) :]]
         return dict(zip(self.names, columns))
 
@@ -86,7 +86,7 @@ class InexactSamples(Samples):
     def example(self, batch: Batch) -> dict[str, Any]:
         samples = size_of(batch)
         if self.is_padded:
-            values = np.concatenate([_column(array, samples) for array in batch], axis=1, dtype="float32")
+            values = np.concatenate([rows_of(array, samples) for array in batch], axis=1, dtype="float32")
             batch = [np.pad(values, [(0, 0), (0, self.size - values.shape[1])])]
         return super().example(batch) | dict.fromkeys(self.targets, np.zeros(samples, "uint8"))
 
@@ -108,7 +108,7 @@ def _is_exact(array: Any) -> bool:
     return bool(array.dtype != np.float64 or np.array_equal(array.astype("float32"), array, equal_nan=True))
 
 
-def _column(array: Any, samples: int) -> Any:
+def rows_of(array: Any, samples: int) -> Any:
     """Return an array as a matrix with a row for each sample, and with a type that the job reads."""
     if len(array) != samples:
         array = np.pad(array.ravel(), (0, samples * _width(array, samples) - array.size))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from dlnode._graph._functions import Function, Op, Value
@@ -24,6 +24,21 @@ def pruned(function: Function) -> Function:
         needed.update(op.args)
         ops.append(op)
     return Function(function.inputs, ops[::-1], function.outputs)
+
+
+def substituted(function: Function, replacements: Mapping[Value, Value]) -> Function:
+    """Return a function that uses other values in place of some. A replacement may be replaced itself."""
+
+    def new(value: Value) -> Value:
+        while value in replacements:
+            value = replacements[value]
+        return value
+
+    def reading(op: Op) -> Op:
+        is_changed = any(arg in replacements for arg in op.args)
+        return dataclasses.replace(op, args=list(map(new, op.args))) if is_changed else op
+
+    return Function(function.inputs, list(map(reading, function.ops)), list(map(new, function.outputs)))
 
 
 def all_ops(function: Function) -> Iterator[Op]:

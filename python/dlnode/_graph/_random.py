@@ -80,27 +80,27 @@ class Generator:
         b = self.b
         width = b.apply("subtract", high, low)
         if low.is_float:
-            offset = b.apply("multiply", self._fraction(low.dtype, shape), width)
+            offset = b.apply("multiply", self.fraction(low.dtype, shape), width)
         else:
-            offset = b.apply("remainder", self._draw("uint64", shape), b.convert(width, "uint64"))
+            offset = b.apply("remainder", self.draw("uint64", shape), b.convert(width, "uint64"))
         return b.apply("add", b.convert(offset, low.dtype), low)
 
     def normal(self, mean: Value, deviation: Value, shape: tuple[int, ...]) -> Value:
         """Use the Box-Muller transform."""
         b = self.b
-        positive = b.apply("subtract", 1, self._fraction(mean.dtype, shape))
+        positive = b.apply("subtract", 1, self.fraction(mean.dtype, shape))
         radius = b.apply("sqrt", b.apply("multiply", b.apply("log", positive), -2))
-        angle = b.apply("multiply", self._fraction(mean.dtype, shape), 2 * math.pi)
+        angle = b.apply("multiply", self.fraction(mean.dtype, shape), 2 * math.pi)
         standard = b.apply("multiply", radius, b.apply("cos", angle))
         return b.apply("add", b.apply("multiply", standard, deviation), mean)
 
-    def _fraction(self, dtype: str, shape: tuple[int, ...]) -> Value:
+    def fraction(self, dtype: str, shape: tuple[int, ...]) -> Value:
         """Return numbers in [0, 1), with as many random bits as the type holds exactly."""
         width, digits = np.finfo(dtype).bits, np.finfo(dtype).nmant + 1
-        bits = self.b.apply("shift_right_logical", self._draw(f"uint{width}", shape), width - digits)
+        bits = self.b.apply("shift_right_logical", self.draw(f"uint{width}", shape), width - digits)
         return self.b.apply("multiply", self.b.convert(bits, dtype), 2.0**-digits)
 
-    def _draw(self, dtype: str, shape: tuple[int, ...]) -> Value:
+    def draw(self, dtype: str, shape: tuple[int, ...]) -> Value:
         bits = _bits(self.b, self.key, dtype, shape)
         self._advance(1)
         return bits

@@ -50,6 +50,11 @@ class States:
         self.cut = None
         _remove(self.directory)
 
+    def find_base(self) -> None:
+        """Take the base that a process has left which did not close its states."""
+        if found := max(self.directory.glob("base/**/meta.json"), default=None):
+            self._note_base(found.parent)
+
     def keep_epoch(self, state: Path) -> None:
         """Move the state at the end of an epoch here. It is the new base, unless the run has resumed after it."""
         moved = state.rename(self._new_directory() / state.name)
@@ -83,21 +88,34 @@ class States:
 
     def _set_base(self, state: Path) -> None:
         """Replace the base by a state within the result of `_new_directory`."""
-        meta, new, kept = _checkpoints.meta(state), self.directory / "next", self.directory / "base"
+        new, kept = self.directory / "next", self.directory / "base"
         _remove(kept)
-        self.base = new.rename(kept) / state.relative_to(new)
-        self.base_step, self.base_batches = meta["step"], meta.get("feed", {}).get("batches", 0)
+        self._note_base(new.rename(kept) / state.relative_to(new))
+
+    def _note_base(self, base: Path) -> None:
+        meta = _checkpoints.meta(base)
+        self.base, self.base_step, self.base_batches = base, meta["step"], meta.get("feed", {}).get("batches", 0)
 
     def after(self, step: int) -> Path:
         """Return a checkpoint with the state after a step. The next call removes it."""
-        request: Json = {"step": step}
+        reported = Path(self._ask({"step": step})["dir"])
+        return self._output.joinpath(*reported.parts[-2:])  # JSON spoils a path that is not UTF-8
+
+    def logs_after(self, step: int) -> list[float]:
+        """Return the values that the nodes report for a step."""
+        return list(map(float, self._ask({"step": step, "only_logs": True})["logs"]))
+
+    @property
+    def _output(self) -> Path:
+        return self.directory / "recomputed"
+
+    def _ask(self, request: Json) -> Json:
         if self.base and (not self.child or self.base_step > self.position):
             history = self.history.of(_checkpoints.meta(self.base))
             request |= {"from": self.base.relative_to(self.run).as_posix(), "history": history}
-        output = self.directory / "recomputed"
-        _remove(output)
+        _remove(self._output)
         if not self.child or not self.answers:
-            arguments = "job", "states", "job.yaml", "checkpoints", str(output.relative_to(self.run))
+            arguments = "job", "states", "job.yaml", "checkpoints", str(self._output.relative_to(self.run))
             self.child = Child(arguments, self.run, environment("python"))
             self.answers = io.BufferedReader(self.child.output)
         unsent = json.dumps(request).encode() + b"\n"
@@ -106,13 +124,18 @@ class States:
                 unsent = unsent[self.child.input.write(unsent) :]
         if not (answer := self.answers.readline()):
             raise self.child.error()
-        self.position = step
-        return output.joinpath(*Path(json.loads(answer)["dir"]).parts[-2:])  # JSON spoils a path that is not UTF-8
+        self.position = request["step"]
+        return dict(json.loads(answer))
 
-    def close(self) -> None:
+    def end_process(self) -> None:
+        """End the process that recomputes. A later request starts another one."""
         if self.child:
             self.child.kill()
             self.child.close_output()
+        self.child = None
+
+    def close(self) -> None:
+        self.end_process()
         if not self.cut:
             _remove(self.directory)
 

@@ -21,7 +21,7 @@ import os
 import shutil
 import socket
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
@@ -103,6 +103,7 @@ class Workspace:
         self.path = given.expanduser().absolute()
         self.runs: list[Run] = []  # that this fit has taken or added
         self._locks = contextlib.ExitStack()
+        self._releases: dict[Path, Callable[[], None]] = {}  # of the lock of each run
         with self._explaining():
             self.path.mkdir(parents=True, exist_ok=True)
             prefix = f".scratch-{socket.gethostname()}@"
@@ -248,7 +249,16 @@ class Workspace:
         return run
 
     def _hold(self, run: Path) -> bool:
-        return self._locks.enter_context(_locks.holding(run / _LOCK))
+        lock = self._locks.enter_context(contextlib.ExitStack())
+        self._releases[run] = lock.close
+        return lock.enter_context(_locks.holding(run / _LOCK))
+
+    def discard(self, run: Run) -> None:
+        """Delete a run of this fit that has nothing left that the user lacks."""
+        self.runs.remove(run)
+        (run.path / "fit.json").unlink()  # other fits no longer know it
+        self._releases.pop(run.path)()
+        shutil.rmtree(run.path.rename(Path(tempfile.mkdtemp(dir=self.scratch)) / "run").parent)
 
     def _after_previous(self, run: Run) -> Run:
         if self.previous:

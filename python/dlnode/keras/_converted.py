@@ -15,13 +15,13 @@ from dlnode._data._encoding import Tensors
 from dlnode._json import Json
 from dlnode._refusals import Refusals, require
 from dlnode._run import _rates
+from dlnode._run._pooling import Pooling
 from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _schedules
 from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._source import Source
-from dlnode.keras._pooling import Pooling
 from dlnode.keras._variables import Tensor
 from dlnode.keras._versions import Rules
 

@@ -1,64 +1,18 @@
-"""What `machines=` changes in a program: each update pools the gradients of several of its batches, as DDP does.
-
-Fewer updates then see the same samples. So the learning rate rises, and all that decays with each update decays faster.
-Translated and traced models follow these rules alike.
-"""
+"""The rules of `machines=` for the optimizers of Keras. Translated and traced models follow them alike."""
 
 from __future__ import annotations
 
-import math
-from dataclasses import dataclass
 from typing import Any
 
 import keras
 
-from dlnode._json import Json
-
-# The updates during which the factor of the rate grows from 1. SGD's larger factor needs longer.
-_WARMUP = 50
-_WARMUP_OF_SGD = 250
+from dlnode._run._pooling import Pooling
 
 
-@dataclass(frozen=True)
-class Pooling:
-    batches: int  # of a full update
-
-    def rate_factor(self, optimizer: Any) -> float:
-        """The mean gradient has less noise, by which an adaptive optimizer already takes larger steps."""
-        return self.batches if _is_sgd(optimizer) else math.sqrt(self.batches)
-
-    def warmup(self, optimizer: Any) -> int:
-        return _WARMUP_OF_SGD if _is_sgd(optimizer) else _WARMUP
-
-    def weight_decay(self, optimizer: Any) -> float | None:
-        """Return the value with which the weights decay as much for each sample. Keras multiplies it by the rate."""
-        decay: float | None = optimizer.weight_decay
-        return decay and decay * self.batches / self.rate_factor(optimizer)
-
-    def momentum(self, momentum: float) -> float:
-        """Return the value with which a moving average forgets as much for each sample."""
-        return float(momentum**self.batches)
-
-    def describe(self, plan: Json, optimizers: list[Any]) -> str:
-        """Say what a plan changes in the program."""
-        size, steps = plan["batch"]["global"], plan.get("sync", {}).get("local_steps", 0)
-        if steps > 1:
-            text = f"{self.batches} workers take up to {steps} steps each on their own batches of {size} samples"
-            return f"with machines=, {text}, and then average their weights, because the link is too slow for more"
-        factors = dict.fromkeys(
-            f"{self.rate_factor(optimizer):.3g} times the program's "
-            f"once its optimizer has made {self.warmup(optimizer)} updates"
-            for optimizer in optimizers
-        )
-        sentences = [
-            f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
-            f"The learning rate is {' or '.join(factors)}",
-            "Schedules, weight decay and BatchNormalization keep their pace in samples",
-        ]
-        if steps:
-            sentences.append("Gradients are rounded to 4 bits to suit link=, which is 1Gbit by default")
-        return ". ".join(sentences)
-
-
-def _is_sgd(optimizer: Any) -> bool:
+def is_sgd(optimizer: Any) -> bool:
     return isinstance(optimizer, keras.optimizers.SGD)
+
+
+def weight_decay(pooling: Pooling, optimizer: Any) -> float | None:
+    decay: float | None = optimizer.weight_decay
+    return decay and pooling.weight_decay(decay, is_sgd(optimizer))

@@ -13,7 +13,6 @@ import operator
 import random
 import re
 import sys
-import threading
 import traceback
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
@@ -33,9 +32,10 @@ from keras.src.saving import serialization_lib
 from keras.src.trainers.epoch_iterator import EpochIterator
 from keras.src.utils.naming import to_snake_case
 
+from dlnode._patching import intercepted, wrapped
+
 __all__ = ["EpochIterator", "Functional", "ReLUOperation", "core_ops", "legacy_image", "nn_ops", "numpy_ops"]
 
-_patching = threading.RLock()
 
 
 def is_built_in(definition: Any) -> bool:
@@ -62,37 +62,6 @@ def seed() -> int:
     generator = random.Random()
     generator.setstate(random.getstate())  # a copy, so that the program draws what it would after `model.fit`
     return generator.getrandbits(64)
-
-
-@contextlib.contextmanager
-def wrapped(owner: Any, name: str, wrap: Callable[[Any], Any]) -> Iterator[None]:
-    """Replace an attribute by `wrap` of it. Other threads see that too, so it must not change what they compute."""
-    with _patching:
-        original = getattr(owner, name)
-        setattr(owner, name, wrap(original))
-        try:
-            yield
-        finally:
-            setattr(owner, name, original)
-
-
-def intercepted(owner: Any, name: str, replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
-    """Let this thread call `replacement(original, ...)` in place of a function, method or property."""
-    thread = threading.get_ident()
-
-    def wrap(original: Any) -> Any:
-        if isinstance(original, property):
-            return original.getter(wrap(original.fget))
-
-        @functools.wraps(original)
-        def dispatch(*args: Any, **kwargs: Any) -> Any:
-            if threading.get_ident() != thread:
-                return original(*args, **kwargs)
-            return replacement(original, *args, **kwargs)
-
-        return dispatch
-
-    return wrapped(owner, name, wrap)
 
 
 class _TensorFlowIfImported:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from dlnode._data import _blocks
 from dlnode._data._feeder import Feeder
-from dlnode._data._pace import Pace
+from dlnode._data._pace import Pace, Remedies
 from dlnode._json import Json
 from dlnode._refusals import warn
 from dlnode._run import _checkpoints, _events
@@ -28,6 +28,12 @@ from dlnode.keras._callbacks._rereading import Rereading
 from dlnode.keras._converted import Converted
 from dlnode.keras._data._feed import feed_of
 
+REMEDIES = Remedies(
+    "Read in parallel (workers= of a PyDataset, num_parallel_calls= of map), cache what is not random, "
+    "or augment with layers such as RandomFlip",
+    "scale them with a Rescaling layer",
+)
+
 
 class Follower:
     """Epochs count from 1, as in the job."""
@@ -45,7 +51,7 @@ class Follower:
         if t.request.fed_kinds:
             self.feeder = Feeder(feed_of(t, run), run)
             self.rereading = Rereading(self.feeder, run.path)
-        self.pace = Pace(self.feeder, placement.is_remote) if self.feeder else None
+        self.pace = Pace(self.feeder, placement.is_remote, REMEDIES) if self.feeder else None
 
     def train(self, is_new: bool) -> set[str]:
         """Train the run unless it is finished. Return the changes with which another run has to continue the fit."""
@@ -177,7 +183,7 @@ class Follower:
         if report.get("waiting") and not self.batches.queue:  # the logs of the last steps may have been lost
             self._limit_steps(report["step"])
             self.batches.step = max(self.batches.step, report["step"])
-        if self.pace and (text := self.pace.advice(report)):
+        if self.pace and (text := self.pace.advice(report, feeder.position.steps)):
             self.progress.say(text)
 
     def _epoch_state(self, state: Path, events: Events) -> Json | None:

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 import keras
 import numpy as np
 
+from dlnode._patching import wrapped
 from dlnode._refusals import Refusals, TranslationError, first_sentence, require
 from dlnode.keras import _private
 from dlnode.keras._objects import describe
@@ -228,7 +229,7 @@ class _Tracer:
                 (keras.Operation, "symbolic_call", self.call),  # the functions of keras.ops enter here
                 (keras.Layer, "add_loss", _refuse_loss),
             ):
-                stack.enter_context(_private.wrapped(owner, name, functools.partial(self.intercept, handler)))
+                stack.enter_context(wrapped(owner, name, functools.partial(self.intercept, handler)))
             yield
 
     def intercept(self, handler: Callable[[Any, Any, dict[str, Any]], Any], original: Any) -> Any:

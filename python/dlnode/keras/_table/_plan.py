@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 
 from dlnode._json import Json
 from dlnode._refusals import Refusals, require
+from dlnode._run._pooling import Pooling
 from dlnode.keras._arguments import Sizing
-from dlnode.keras._pooling import Pooling
+from dlnode.keras._pooling import is_sgd, weight_decay
 from dlnode.keras._table._questions import ask
 
 if TYPE_CHECKING:
@@ -37,11 +38,11 @@ def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directo
     if fed:
         question["feed"] = {"training": True, "largest_batch": job["batch"]["global"]}
     answer = ask(t, directory, question, "plan", "--pooled", f"--machines={pooling.batches}", sizing.link_flag)
-    answer["notes"].insert(0, pooling.describe(answer, [t.optimizer]))
+    answer["notes"].insert(0, pooling.describe(answer, [is_sgd(t.optimizer)]))
     if answer.get("sync", {}).get("local_steps", 1) > 1:
         return answer
-    answer["batch"] |= {"rate_factor": pooling.rate_factor(t.optimizer), "rate_warmup": pooling.warmup(t.optimizer)}
-    if decay := pooling.weight_decay(t.optimizer):
+    answer["batch"] |= {"rate_factor": pooling.rate_factor(is_sgd(t.optimizer)), "rate_warmup": pooling.warmup(is_sgd(t.optimizer))}
+    if decay := weight_decay(pooling, t.optimizer):
         job["optimizer"] = {kind: fields | {"weight_decay": decay} for kind, fields in job["optimizer"].items()}
     return answer
 

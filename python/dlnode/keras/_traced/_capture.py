@@ -15,8 +15,8 @@ from dlnode._graph import _file, _random
 from dlnode._graph._functions import TYPES
 from dlnode._graph._state import Held
 from dlnode._refusals import Refusals, TranslationError, require
+from dlnode._run._pooling import Pooling
 from dlnode.keras._objects import runs_eagerly
-from dlnode.keras._pooling import Pooling
 from dlnode.keras._private import all_layers
 from dlnode.keras._traced import _effects, _lower
 from dlnode.keras._traced._lower import Lowered

@@ -14,9 +14,9 @@ import numpy as np
 
 from dlnode._graph._functions import Op
 from dlnode._graph._prune import all_ops
+from dlnode._patching import wrapped
 from dlnode._refusals import TranslationError
 from dlnode.keras import _attributes
-from dlnode.keras._private import wrapped
 from dlnode.keras._traced._lower import Lowered
 
 _GENERATORS = random.Random, np.random.RandomState

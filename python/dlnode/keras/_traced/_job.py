@@ -22,6 +22,7 @@ from dlnode._graph._state import WEIGHT_ROLES
 from dlnode._json import Json
 from dlnode._refusals import NeedsFeed, Refusals, TranslationError, require
 from dlnode._run import _job_file
+from dlnode._run._pooling import Pooling
 from dlnode._run._probe import plan_step
 from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _private, _variables
@@ -30,7 +31,7 @@ from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import Batch, in_float32, rows
 from dlnode.keras._data._source import SEVERAL_SHAPES, Source
-from dlnode.keras._pooling import Pooling
+from dlnode.keras._pooling import is_sgd
 from dlnode.keras._traced import _check, _obstacles, _resuming
 from dlnode.keras._traced._batches import for_step
 from dlnode.keras._traced._capture import capture
@@ -351,7 +352,7 @@ class Tracing(Converted):
             raise TranslationError(f"machines=: {cause}. Remove machines=") from None
         used = self.captured.tracer.origins.optimizers
         optimizers = [applied for optimizer in used for applied in _private.applied_optimizers(optimizer)]
-        return plan | {"notes": [pooling.describe(plan, optimizers), *plan["notes"]]}
+        return plan | {"notes": [pooling.describe(plan, map(is_sgd, optimizers)), *plan["notes"]]}
 
     def _with_rate(self, job: Json, start: int) -> Json:
         """A step without a variable for its rate computes that itself."""

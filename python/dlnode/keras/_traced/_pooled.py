@@ -17,8 +17,9 @@ from keras import ops
 
 from dlnode._graph._functions import POOL_SCOPE
 from dlnode._refusals import require
+from dlnode._run._pooling import Pooling
 from dlnode.keras._objects import describe
-from dlnode.keras._pooling import Pooling
+from dlnode.keras._pooling import is_sgd, weight_decay
 from dlnode.keras._private import all_layers
 from dlnode.keras._traced import _private
 from dlnode.keras._traced._step import Backend, Logs
@@ -108,7 +109,7 @@ class _Updates:
         average = self._average_settings(optimizer) if optimizer.use_ema else {}
         self.running.append(optimizer)
         try:
-            with _changed(optimizer, weight_decay=pooling.weight_decay(optimizer), **average):
+            with _changed(optimizer, weight_decay=weight_decay(pooling, optimizer), **average):
                 yield
         finally:
             self.running.pop()
@@ -137,6 +138,6 @@ class _Updates:
             return original(optimizer)
         with _changed(self, running=[]):  # a function of the user may read `iterations`
             rate = ops.cast(original(optimizer), "float32")
-        progress = ops.minimum((ops.cast(optimizer.iterations, "float32") + 1) / self.pooling.warmup(optimizer), 1)
-        rate = rate * (1 + (self.pooling.rate_factor(optimizer) - 1) * progress)
+        progress = ops.minimum((ops.cast(optimizer.iterations, "float32") + 1) / self.pooling.warmup(is_sgd(optimizer)), 1)
+        rate = rate * (1 + (self.pooling.rate_factor(is_sgd(optimizer)) - 1) * progress)
         return rate * (self.batches / self.pooling.batches) if self.is_decaying else rate

@@ -15,7 +15,7 @@ from keras.src.backend.common.variables import Variable as BaseVariable
 from keras.src.optimizers.base_optimizer import BaseOptimizer
 from keras.src.trainers.compile_utils import CompileLoss, CompileMetrics, MetricsList
 
-from dlnode.keras._private import intercepted as intercepted
+from dlnode._patching import intercepted as intercepted
 
 __all__ = ["CONTAINERS", "BaseOptimizer", "BaseVariable"]
 

@@ -1,0 +1,71 @@
+"""Computes the scalars of a function that follow from some known ones, such as counters and learning rates."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable, Collection, Iterable
+from typing import Any
+
+import numpy as np
+
+from dlnode._graph._functions import POOL, Function, Op, Value
+from dlnode._graph._prune import pruned
+
+Known = dict[Value, Any]  # each is a scalar of NumPy
+
+
+def _same(x: Any) -> Any:
+    return x
+
+
+def _divide(x: Any, y: Any) -> Any:
+    return x / y if x.dtype.kind == "f" else (x - np.fmod(x, y)) // y
+
+
+_IN_NUMPY = (
+    "abs sign floor ceil sqrt exp expm1 log log1p tanh sin cos tan maximum minimum power "
+    "equal not_equal less less_equal greater greater_equal"
+)
+_FUNCTIONS: dict[str, Callable[..., Any]] = {
+    **{name: getattr(np, name) for name in _IN_NUMPY.split()},
+    **dict.fromkeys(("convert", "reshape", "broadcast", "transpose", "reduce", POOL), _same),
+    "add": operator.add,
+    "subtract": operator.sub,
+    "multiply": operator.mul,
+    "divide": _divide,
+    "remainder": np.fmod,
+    "negate": np.negative,
+    "round_even": np.rint,
+    "is_finite": np.isfinite,
+    "not": np.invert,
+    "and": np.bitwise_and,
+    "or": np.bitwise_or,
+    "xor": np.bitwise_xor,
+    "select": lambda mask, x, y: x if mask else y,
+}
+
+
+def derivable(ops: Iterable[Op], given: Collection[Value]) -> tuple[list[Op], set[Value]]:
+    """Return the operations that `evaluate` can compute from some values, and all values that it then has."""
+    chosen, known = [], set(given)
+    for op in ops:
+        has_rule = op.code == "constant" or op.code in _FUNCTIONS
+        if has_rule and op.results[0].size == 1 and known.issuperset(op.args):
+            chosen.append(op)
+            known.add(op.results[0])
+    return chosen, known
+
+
+def needed_for(ops: list[Op], wanted: Iterable[Value]) -> list[Op]:
+    return pruned(Function([], ops, list(wanted))).ops
+
+
+def evaluate(ops: Iterable[Op], known: Known) -> None:
+    """Add the results of some derivable operations, as far as their operands are known."""
+    with np.errstate(all="ignore"):
+        for op in ops:
+            result = op.results[0]
+            if op.code == "constant":
+                known[result] = op.attributes["data"].flat[0]
+            elif result not in known and all(arg in known for arg in op.args):
+                known[result] = _FUNCTIONS[op.code](*(known[arg] for arg in op.args)).astype(result.dtype)

@@ -1,0 +1,57 @@
+"""What `machines=` changes in a program: each update pools the gradients of several of its batches, as DDP does.
+
+Fewer updates then see the same samples. So the learning rate rises, and all that decays with each update decays faster.
+All front ends follow these rules.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from dlnode._json import Json
+
+# The updates during which the factor of the rate grows from 1. SGD's larger factor needs longer.
+_WARMUP = 50
+_WARMUP_OF_SGD = 250
+
+
+@dataclass(frozen=True)
+class Pooling:
+    batches: int  # of a full update
+
+    def rate_factor(self, is_sgd: bool) -> float:
+        """The mean gradient has less noise, by which an adaptive optimizer already takes larger steps."""
+        return self.batches if is_sgd else math.sqrt(self.batches)
+
+    def warmup(self, is_sgd: bool) -> int:
+        return _WARMUP_OF_SGD if is_sgd else _WARMUP
+
+    def weight_decay(self, decay: float, is_sgd: bool) -> float:
+        """Return the value with which the weights decay as much for each sample, if the rate multiplies it."""
+        return decay * self.batches / self.rate_factor(is_sgd)
+
+    def momentum(self, momentum: float) -> float:
+        """Return the value with which a moving average forgets as much for each sample."""
+        return momentum**self.batches
+
+    def describe(self, plan: Json, are_sgd: Iterable[bool]) -> str:
+        """Say what a plan changes in a program with some optimizers."""
+        size, steps = plan["batch"]["global"], plan.get("sync", {}).get("local_steps", 0)
+        if steps > 1:
+            text = f"{self.batches} workers take up to {steps} steps each on their own batches of {size} samples"
+            return f"with machines=, {text}, and then average their weights, because the link is too slow for more"
+        factors = dict.fromkeys(
+            f"{self.rate_factor(is_sgd):.3g} times the program's "
+            f"once its optimizer has made {self.warmup(is_sgd)} updates"
+            for is_sgd in are_sgd
+        )
+        sentences = [
+            f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
+            f"The learning rate is {' or '.join(factors)}",
+            "Schedules, weight decay and batch normalization keep their pace in samples",
+        ]
+        if steps:
+            sentences.append("Gradients are rounded to 4 bits to suit link=, which is 1Gbit by default")
+        return ". ".join(sentences)
