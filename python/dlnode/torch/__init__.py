@@ -1,0 +1,27 @@
+"""Trains PyTorch programs with dlnode. docs/guides/coming-from-pytorch.md is the manual.
+
+    with dlnode.torch.Cluster(hosts=["a", "b", "c"]) as cluster:
+        for epoch in range(14):
+            for loss in cluster.train(step, train_loader):  # as map(step, train_loader)
+                ...
+            correct = sum(cluster.evaluate(count_correct, test_loader))
+
+Python traces the step, and Go computes it:
+
+    _cluster                  the API
+    _call                     one call: feeds its batches, and yields their results
+      _updates                  reads the batches ahead; _nests takes them apart
+      _trace/                   a step as a program, and what it does in Python
+      _rules/                   PyTorch's operators in the format of programs
+      _objects, _tripwire       what the loop's body and the source may do to the model meanwhile
+      _jobs, _nodes             the run that computes a call; its feed, results and states
+      _journal                  what a restarted script needs to resume a call
+
+All of them may use _private, which has the private names of PyTorch.
+"""
+
+from dlnode._refusals import DifferenceWarning, TranslationError
+from dlnode._run._child import ProgramError
+from dlnode.torch._cluster import Cluster
+
+__all__ = ["Cluster", "DifferenceWarning", "ProgramError", "TranslationError"]

@@ -1,0 +1,253 @@
+"""One call of `train` or `evaluate`: feeds its batches to the nodes, and yields their results in order.
+
+    source ─► tracer ─► updates ─► feed ─► nodes ─► results ─► the body of the loop
+
+All of the user's code runs on the caller's thread. How far the source is ahead of the body depends only on the number of
+the batch, so their use of random numbers interleaves in the same way on any nodes.
+"""
+
+from __future__ import annotations
+
+import collections
+import hashlib
+from collections.abc import Callable, Generator, Iterable, Iterator
+from typing import Any
+
+import numpy as np
+
+from dlnode._data._pace import Pace, Remedies
+from dlnode._graph._state import WEIGHT_ROLES
+from dlnode._json import Json
+from dlnode._messages import say
+from dlnode._refusals import TranslationError, require
+from dlnode._run._child import ProgramError
+from dlnode.torch._jobs import Demand, Jobs, digests_of
+from dlnode.torch._nodes import Nodes
+from dlnode.torch._objects import Objects, Values
+from dlnode.torch._trace._reach import Moment
+from dlnode.torch._trace._recording import FAILED_GUARD
+from dlnode.torch._trace._steps import Variable
+from dlnode.torch._trace._tracer import Experience, Tracer
+from dlnode.torch._updates import Update, Updates
+
+_PLANNED = 16  # the batches whose steps are traced before the nodes get any
+_MOST_AHEAD = 128  # batches that the nodes have got, and whose results the loop has not
+_AHEAD_BYTES = 512 << 20
+_LEAST_AHEAD = 3  # updates
+
+_REMEDIES = Remedies("Read in parallel (num_workers= of a DataLoader), or cache what is not random", "scale them in the step")
+
+
+class Call:
+    def __init__(
+        self, jobs: Jobs, experience: Experience, step: Callable[[Any], Any], source: Iterable[Any], axis: int, is_training: bool
+    ) -> None:
+        self.jobs, self.experience, self.source, self.is_training = jobs, experience, source, is_training
+        self.objects = Objects(experience, is_training, self._recompute)
+        self.tracer = self.objects.tracer = Tracer(step, jobs.pooling, experience, self.objects.tripwire.disarm)
+        self.updates = Updates(self.tracer, source, axis, is_training, self.objects.reading)
+        self.model_sha256 = ""  # once a training call has ended
+        self.is_done = False  # whether the user's objects are their own again
+
+        self._nodes: Nodes | None = None  # of the running epoch
+        self._written: list[Variable] = []  # by that epoch
+        self._first = 0  # the number of its first batch within the call
+        self._shown: Update | None = None  # the latest of that epoch whose results the loop has got
+        self._start: tuple[Moment, frozenset[Variable]] | None = None  # the state before it, unless the call begins with it
+        self._is_in_body = False
+
+    def results(self) -> Iterator[Any]:
+        self.updates.reminder.start()
+        try:
+            while planned := self.updates.peek(-(-_PLANNED // self.jobs.options.machines)):
+                if isinstance(self.updates.error, TranslationError) and not self._start:
+                    break  # so that nothing is trained
+                yield from self._epoch(Demand(planned, self.is_training))
+            if self.updates.error:
+                raise self.updates.error
+        except ProgramError as error:
+            self.abandon()
+            if line := next((line for line in str(error).splitlines() if FAILED_GUARD in line), None):
+                raise TranslationError(f"{line}. The model has the state before that batch") from None
+            raise
+        except GeneratorExit:  # the cluster abandons the call, where it can report an error
+            raise
+        except BaseException:
+            self.abandon()
+            raise
+        self._release()
+
+    # An epoch
+
+    def _epoch(self, demand: Demand) -> Generator[Any, None, None]:
+        """Yield the results of the next updates, as far as one run can compute them."""
+        if not self.is_training:
+            self._require_no_changes(demand.first)
+        nodes = self._nodes = self.jobs.nodes_for(demand, self.updates.seed)
+        nodes.on_progress = _Reading(self, nodes).advise
+        self._written = [variable for variable in demand.variables if variable in demand.written]
+        self._first, self._shown = demand.first.first, None
+        pending: collections.deque[Update] = collections.deque()
+        has_sent_all = False
+        while True:
+            while not has_sent_all and self._may_send(nodes, pending):
+                update = self.updates.pop()
+                following = self.updates.peek(1)
+                has_sent_all = not following or not demand.covers(following[0])
+                if not self.is_training:
+                    self._require_no_changes(update)
+                self._written += {v for step in set(update.steps) for v in step.writes}.difference(self._written)
+                nodes.send(update, has_sent_all, self.updates.seed)
+                pending.append(update)
+            update = pending.popleft()
+            results = self._results_of(nodes, update)
+            self._shown, nodes.shown = update, self._end_of(update)
+            is_last = has_sent_all and not pending
+            if is_last:
+                self._end_epoch(nodes, demand, update)
+            for result in results:
+                yield from self._show(result, update, is_final=is_last and result is results[-1])
+            if is_last:
+                return
+
+    def _may_send(self, nodes: Nodes, pending: collections.deque[Update]) -> bool:
+        while not pending and nodes.is_full:
+            nodes.wait()
+        if len(pending) < _LEAST_AHEAD:
+            return not pending or not nodes.is_full
+        batches = nodes.sent - nodes.shown
+        has_room = batches < min(_PLANNED + nodes.shown, _MOST_AHEAD) and len(pending) * pending[0].bytes < _AHEAD_BYTES
+        return has_room and not nodes.is_full
+
+    def _end_of(self, update: Update) -> int:
+        return update.first + len(update.batches) - self._first
+
+    def _require_no_changes(self, update: Update) -> None:
+        for taken in update.batches:
+            if changed := [variable.path for variable in taken.trace.writes if variable in taken.trace.reads]:
+                remedy = "Call model.eval() first, return what it counts, or use train"
+                require(False, f"evaluate takes a step that changes nothing, but this one changes {changed[0]}. {remedy}")
+
+    def _results_of(self, nodes: Nodes, update: Update) -> list[list[Any]]:
+        """Return the result of each batch in a list of its own."""
+        values, form = nodes.values(self._end_of(update)), nodes.form
+        if values is None:
+            self.objects.tripwire.disarm()
+            return [[self.tracer.subject.step(taken.batch.nest)] for taken in update.batches]
+        rows = np.array(values).reshape(-1, form.room)
+        own = rows[: form.pooled] * len(update.batches)  # the nodes have divided them
+        return [[taken.trace.result(taken.batch, own[row], rows[-1])] for row, taken in enumerate(update.batches)]
+
+    def _end_epoch(self, nodes: Nodes, demand: Demand, update: Update) -> None:
+        for variable, value in nodes.last_state(self._written).items():
+            variable.value = value.contiguous()
+        digests = demand.digests | digests_of(self._written)
+        for variable, index in nodes.layout.places.items():
+            nodes.digests[index] = digests.get(variable)
+        if self.is_training:
+            weights = sorted((v.path, digest) for v, digest in digests.items() if v.role in WEIGHT_ROLES)
+            self.model_sha256 = hashlib.sha256("".join(digest for _, digest in weights).encode()).hexdigest()
+        self._nodes, self._shown, self._start = None, None, (update.batches[-1].moment, update.dropped)
+
+    # The body of the loop
+
+    def _show(self, result: list[Any], update: Update, is_final: bool) -> Iterator[Any]:
+        moment, present = update.batches[-1].moment, self.tracer.moment()
+        if is_final and not self.updates.peek(1):  # the call ends here, even if the loop asks for no further result
+            if self.updates.error:
+                moment.restore()
+            self.objects.load({}, moment.watch.snapshot, update.dropped)
+            self._release()
+            yield result[0]
+            return
+        self.objects.show(moment, update.dropped, present)
+        self._is_in_body = True
+        yield result[0]
+        self.objects.end_body(present)
+        self._is_in_body = False
+
+    def _recompute(self) -> Values:
+        """Return the values after the update whose results the loop has."""
+        nodes, update = self._nodes, self._shown
+        if not nodes or not update or not self._written:
+            return {}
+        end = self._end_of(update)
+        if not nodes.has_state_after(end):
+            nodes.journal.end()
+            remedy = "Run the script again, which then begins this call anew"
+            raise TranslationError(f"the loop needs the model of a batch that the resumed call has passed. {remedy}")
+        if not self.is_done:
+            nodes.journal.end()  # a restart would have to compute all steps again too
+            remedy = "It is faster to train on itertools.islice(batches, n) at a time, and to use the model in between"
+            self.experience.warn_once(f"the loop uses the model, so this machine repeats the steps of the nodes. {remedy}")
+        return nodes.state_after(end, self._written)
+
+    # The end
+
+    def _release(self) -> None:
+        self.is_done = True
+        self.objects.tripwire.disarm()
+        self.updates.reminder.close()
+
+    def abandon(self) -> None:
+        """Give the user's objects the state after the last result that the loop has got, and stop the nodes."""
+        if self.is_done:
+            return
+        self._release()
+        nodes, update = self._nodes, self._shown
+        if not self._is_in_body or not self.objects.is_loaded:
+            try:
+                if nodes and update and not nodes.has_state_after(self._end_of(update)):
+                    update = None
+                self._return_to(update)
+            except BaseException:
+                self._return_to(None)
+                say(f"the model has the state before batch {self._first} of the call")
+                raise
+            finally:
+                if nodes:
+                    nodes.stop()
+        elif nodes:
+            nodes.stop()
+        ahead = self.updates.count - (update.first + len(update.batches) if update else self._first)
+        if self._is_in_body and ahead and isinstance(self.source, Iterator):
+            self.experience.warn_once("the loop was left early, so some batches that were read ahead from the iterator are lost")
+
+    def _return_to(self, update: Update | None) -> None:
+        """Return to the state after an update of the running epoch, or else to that before the epoch."""
+        if update:
+            if self._nodes:
+                self._nodes.states.keep_checkpoint(self._nodes.journal.first_step + self._end_of(update))
+                self._nodes.stop()
+            values, moment, dropped = self._recompute(), update.batches[-1].moment, update.dropped
+        else:
+            values, (moment, dropped) = {}, self._start or (self.tracer.first_moment, frozenset())
+        if not self._is_in_body or not update and self._shown:  # a body keeps its own changes
+            moment.restore()
+        self.objects.load(values, moment.watch.snapshot, dropped)
+
+
+class _Reading:
+    """How fast Python supplies the batches, as `Pace` needs it."""
+
+    has_been_full, last_step = False, None
+
+    def __init__(self, call: Call, nodes: Nodes) -> None:
+        self.call, self.nodes = call, nodes
+        self.samples, self.seconds, self.tracing_seconds = 0, 0.0, 0.0
+        self.pace = Pace(self, call.jobs.options.placement.is_remote, _REMEDIES)
+
+    @property
+    def programs(self) -> list[Any]:
+        return self.call.tracer.traces
+
+    @property
+    def has_lacked_space(self) -> bool:
+        return self.nodes.writer.disk.has_been_full
+
+    def advise(self, report: Json) -> None:
+        updates = self.call.updates
+        self.samples, self.seconds, self.tracing_seconds = updates.samples, updates.seconds, self.call.tracer.seconds
+        if not self.call.experience.has_advised and (text := self.pace.advice(report, self.nodes.journal.first_step)):
+            self.call.experience.has_advised = True
+            say(text)

@@ -1,0 +1,154 @@
+"""The class `Cluster`, which keeps the nodes up between its calls."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import weakref
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+import torch
+
+from dlnode._refusals import TranslationError, warn
+from dlnode._run._options import Options
+from dlnode._run._workspace import Workspace
+from dlnode.torch._call import Call
+from dlnode.torch._jobs import Jobs
+from dlnode.torch._trace._tracer import Experience
+
+OLDEST, NEWEST = "2.11", "2.16"  # the supported releases of PyTorch; CI tests both
+
+
+class Cluster(Options):
+    """Runs the steps of a PyTorch loop on dlnode's nodes, which stay up until the end of the `with` block.
+
+        with Cluster(hosts=["a", "b", "c"]) as cluster:
+            for loss in cluster.train(step, loader):
+                print(loss.item())
+
+    Attributes:
+        model_sha256: A hash of the parameters and buffers that the last call of `train` has used, as it has left them.
+            It is the same wherever the model was trained.
+    """
+
+    __doc__ = f"{__doc__}\n    {Options.__doc__}"
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        _require_supported_release()
+        self._session: _Session | None = None
+        self.model_sha256 = ""
+
+    def __enter__(self) -> Cluster:
+        return self
+
+    def __exit__(self, kind: Any, error: BaseException | None, traceback: Any) -> None:
+        session, self._session = self._session, None
+        if session:
+            self._finalizer.detach()
+            session.close(error)
+
+    def close(self) -> None:
+        """End the nodes of a cluster that is used without `with`. A later call starts new ones."""
+        self.__exit__(None, None, None)
+
+    def train(self, step: Callable[[Any], Any], batches: Iterable[Any], batch_axis: int = 0) -> Iterator[Any]:
+        """Return `map(step, batches)`, computed by the nodes. The results are the same, apart from random numbers.
+
+        With the last result, or when the loop is left, the models and optimizers that `step` reaches have their state.
+
+        Args:
+            step: Takes a batch, and returns any nest of tensors and numbers. Python runs it only to trace it.
+            batches: Each is any nest of tensors and numbers. They are read ahead of the results.
+            batch_axis: The axis that has the samples, in each tensor that has so many axes.
+
+        Raises:
+            TranslationError: If the nodes cannot do what the step or the loop's body does. It names the line.
+            ProgramError: If training fails.
+        """
+        return self._call(step, batches, batch_axis, is_training=True)
+
+    def evaluate(self, step: Callable[[Any], Any], batches: Iterable[Any], batch_axis: int = 0) -> Iterator[Any]:
+        """Like `train`, for a step that changes nothing. It is faster, since no gradient and no state travels."""
+        return self._call(step, batches, batch_axis, is_training=False)
+
+    def _call(self, step: Any, batches: Any, axis: int, is_training: bool) -> Iterator[Any]:
+        if not callable(step):
+            raise TypeError(f"the first argument must be the function of a step, not a {type(step).__name__}")
+        if not isinstance(batches, Iterable) and not hasattr(batches, "__getitem__"):
+            raise TypeError(f"the second argument must be an iterable of batches, not a {type(batches).__name__}")
+        if not isinstance(axis, int) or axis < 0:
+            raise ValueError(f"batch_axis={axis!r} is not allowed (want an integer of at least 0)")
+        if not self._session:
+            self._session = _Session(self.updated())
+            self._finalizer = weakref.finalize(self, self._session.close, None)
+        begin = functools.partial(self._session.begin, step, batches, axis, is_training)
+        self._session.unstarted += 1
+        return self._results(self._session, begin)
+
+    def _results(self, session: _Session, begin: Callable[[], Call]) -> Iterator[Any]:
+        call = begin()
+        with session.leaving(call), contextlib.closing(call.results()) as results:
+            for result in results:
+                if call.is_done and call.model_sha256:
+                    self.model_sha256 = call.model_sha256
+                was_done = call.is_done
+                yield result
+                if call.is_done and not was_done:
+                    remedy = "Train on itertools.islice(batches, n) at a time, and make the other call in between"
+                    raise TranslationError(f"another call of the cluster, or its end, has ended this one. {remedy}")
+
+
+class _Session:
+    """What a cluster has between its first call and its end."""
+
+    def __init__(self, options: Options) -> None:
+        self.workspace = Workspace(options.dir)
+        self.jobs, self.experience = Jobs(options, self.workspace), Experience(lambda: self.workspace.scratch)
+        self.unstarted = 0  # the calls whose results nobody has asked for
+        self._call: Call | None = None
+        self._failure: BaseException | None = None  # of a call that the loop has left, which has no caller
+
+    def begin(self, *arguments: Any) -> Call:
+        self.unstarted -= 1
+        self._end_call()
+        self._call = Call(self.jobs, self.experience, *arguments)
+        return self._call
+
+    @contextlib.contextmanager
+    def leaving(self, call: Call) -> Iterator[None]:
+        """Python ignores an error of an iterator that a loop has left, so the next use of the cluster raises that."""
+        try:
+            yield
+        except GeneratorExit:
+            try:
+                call.abandon()
+            except BaseException as error:
+                self._failure = error
+            raise
+
+    def _end_call(self) -> None:
+        call, failure, self._call, self._failure = self._call, self._failure, None, None
+        if failure:
+            raise failure
+        if call:
+            call.abandon()
+
+    def close(self, error: BaseException | None) -> None:
+        """Keep a run only if an error has interrupted its call, so that a restarted script can resume that."""
+        with contextlib.ExitStack() as stack:
+            stack.callback(self.workspace.__exit__, type(error), error, None)
+            stack.callback(self.jobs.end, keeps_call=bool(error) and not isinstance(error, TranslationError))
+            self._end_call()
+        if self.unstarted and not error:
+            cause = "train and evaluate compute nothing until their results are read, as map does"
+            warn(f"{cause}, and those of a call never were. Loop over them, or call list", RuntimeWarning)
+
+
+def _require_supported_release() -> None:
+    def numbers(version: str) -> list[int]:
+        return list(map(int, version.split(".")[:2]))
+
+    if numbers(torch.__version__) < numbers(OLDEST):
+        raise ImportError(f"dlnode.torch needs PyTorch {OLDEST} or later, and this is {torch.__version__}")

@@ -1,0 +1,50 @@
+"""Batches and results as nests: tuples, lists, dictionaries and objects, with tensors and other values as leaves."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable
+from typing import Any
+
+import numpy as np
+import torch
+
+
+def map_leaves(function: Callable[[Any], Any], nest: Any, structure: list[Any] | None = None) -> Any:
+    """Return a nest with other leaves. `structure` receives what describes the nest without them.
+
+    A list of texts, as a DataLoader makes of file names, is one leaf.
+    """
+
+    def inner(part: Any) -> Any:
+        return map_leaves(function, part, structure)
+
+    is_sequence = isinstance(nest, (tuple, list))
+    if is_sequence and nest and all(isinstance(item, str) for item in nest):
+        return function(nest)
+    members = nest if is_sequence or isinstance(nest, dict) else _attributes(nest)
+    if members is None:
+        return function(nest)
+    if structure is not None:
+        structure.append((type(nest), len(members) if is_sequence else tuple(members)))
+    if is_sequence:
+        items = list(map(inner, nest))
+        return type(nest)(*items) if hasattr(nest, "_make") else type(nest)(items)
+    rebuilt = copy.copy(nest)
+    for key, part in members.items():
+        (rebuilt if members is nest else vars(rebuilt))[key] = inner(part)
+    return rebuilt
+
+
+def _attributes(thing: Any) -> dict[str, Any] | None:
+    """Return those of an object that holds data, such as a dataclass or the BatchEncoding of Transformers."""
+    if isinstance(thing, (torch.Tensor, np.ndarray)) or callable(thing) or not _has_tensor(thing, depth=3):
+        return None
+    return dict(vars(thing))
+
+
+def _has_tensor(thing: Any, depth: int) -> bool:
+    if isinstance(thing, (torch.Tensor, np.ndarray)):
+        return True
+    members = thing if isinstance(thing, (dict, tuple, list)) else getattr(thing, "__dict__", ())
+    return bool(depth) and any(_has_tensor(x, depth - 1) for x in (members.values() if isinstance(members, dict) else members))

@@ -1,0 +1,288 @@
+"""A run whose nodes are up. Each call is one epoch of its feed, or several if its later batches need more."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import shutil
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from dlnode._data import _blocks
+from dlnode._data._encoding import Flags, Tensors, hash_of
+from dlnode._graph._file import as_text
+from dlnode._graph._layouts import pick
+from dlnode._graph._state import Entry, decoded, stored_name
+from dlnode._json import Json
+from dlnode._messages import say
+from dlnode._run import _checkpoints, _events, _job_file
+from dlnode._run._child import ProgramError
+from dlnode._run._history import History
+from dlnode._run._options import Options
+from dlnode._run._states import States
+from dlnode._run._tensors import read_arrays
+from dlnode._run._workspace import Run
+from dlnode.torch._journal import Journal
+from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, idle_program
+from dlnode.torch._updates import Update
+
+_SAVES_PER_STATE = 16  # the feed has so many times the bytes of the state between two checkpoints that it asks for
+_SHARE_OF_DISK = 8  # at most the inverse of this
+_HASHING_THREADS = 4
+
+
+class Slot(NamedTuple):
+    """A variable of a run."""
+
+    path: str  # of the tensor with which the run has begun
+    role: str
+    dtype: str
+    shape: tuple[int, ...]
+    order: tuple[int, ...]
+
+    @staticmethod
+    def of(variable: Variable) -> Slot:
+        return Slot(variable.path, variable.role, variable.dtype, variable.shape, tuple(variable.order))
+
+
+@dataclass
+class Form:
+    """What the job of a run fixes."""
+
+    slots: list[Slot]
+    size: int  # the most samples in a training batch
+    largest: int  # in any batch
+    room: int  # for the results of a batch
+    pooled: int
+    microbatch: int
+    calls: int  # that it can take
+    numerics: list[Any]  # all that affects the bits of a call; empty if the job only evaluates
+
+    @property
+    def entries(self) -> list[Entry]:
+        slots = enumerate(self.slots)
+        own = (Entry(f"v/{i}", s.role, s.dtype, tuple(pick(s.shape, s.order)), None, s.path, False) for i, s in slots)
+        return [*own, FILLER]
+
+    def as_json(self) -> Json:
+        return asdict(self)
+
+    @staticmethod
+    def from_json(fields: Json) -> Form:
+        slots = [Slot(*slot[:3], tuple(slot[3]), tuple(slot[4])) for slot in fields["slots"]]
+        return Form(**fields | {"slots": slots})
+
+
+class Nodes:
+    """Batches and updates count from the start of the running epoch. `end` is the number of batches up to an update's end."""
+
+    journal: Journal
+    layout: Layout
+
+    def __init__(self, run: Run, form: Form, options: Options) -> None:
+        self.run, self.form, self.same_data = run, form, options.same_data
+        self.digests: list[str | None] = [None] * len(form.slots)  # of the values that the nodes have
+        self.on_progress: Callable[[Json], None] = lambda report: None
+        self.sent = 0
+        self.shown = 0  # the batches whose state the user's code may ask for; no earlier one is needed
+        self._main = _job_file.read(run.path / "job.yaml")["program"]["steps"].encode()
+        self._programs: dict[Any, bytes] = {}  # of the running epoch and of the one before it
+        self._steps: dict[Step, bytes] = {}  # of the running epoch
+        self._is_open = False
+        self._reported = 0  # the batches that the nodes are known to have passed
+        self._state: Path | None = None  # at the end of the running epoch
+
+        state_bytes = 4 * sum(math.prod(slot.shape) for slot in form.slots)
+        wanted = min(_SAVES_PER_STATE * state_bytes, shutil.disk_usage(run.path).free // _SHARE_OF_DISK)
+        self.writer = _blocks.Writer(run.path, _blocks.Layout([], True, True), max(_blocks.LEAST_SAVE_BYTES, wanted))
+        self.states = States(run.path, History(run.path))
+        self.states.find_base()
+        self._hashing = ThreadPoolExecutor(_HASHING_THREADS)
+        self._events: _events.Events | None = _events.Events(run.path, options.placement, has_batch_logs=True)
+        self._reports = self._events.read()
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether it can begin another epoch."""
+        return bool(self._events) and not self._is_open and self.writer.position.epoch <= self.form.calls
+
+    def find_slot(
+        self, free: Mapping[int, Slot], variable: Variable, digest: str | None, is_written: bool, wants_path: bool
+    ) -> int | None:
+        """Return a slot that has the value of a variable, or any of its type if it has no value yet."""
+        wanted = Slot.of(variable)
+        for index, slot in free.items():
+            if (slot.path == wanted.path or not wants_path) and slot[2:] == wanted[2:]:
+                if digest in (None, self.digests[index]) and (slot.role == wanted.role or not is_written):
+                    return index
+        return None
+
+    # Feeding
+
+    def begin(self, places: dict[Variable, int], journal: Journal, is_training: bool) -> None:
+        form, self.journal, self._is_open = self.form, journal, True
+        self.layout = Layout(form.entries, places, form.room, form.pooled, "train" if is_training else "test")
+        self.sent = self.shown = self._reported = 0
+        self._steps, self._state = {}, None
+        if not is_training:  # an epoch must begin with a train step
+            program = as_text(idle_program(self.layout, form.size))
+            self._append([np.zeros(form.size, "uint8")], form.size, program, Flags.IS_LAST)
+
+    def send(self, update: Update, is_last: bool, seed: int | None) -> None:
+        """Give the nodes an update, unless an earlier process has."""
+        self.journal.note_first(update)
+        seed = seed if self.journal.seed is None else self.journal.seed
+        is_training = self.layout.kind == "train"
+        for row, (taken, step) in enumerate(zip(update.batches, update.steps)):
+            arrays = step.arrays(taken.batch, taken.numbers, row, [seed or 0, 0, (update.first + row) << 32])
+            flags = Flags.IS_LAST * (is_last and taken is update.batches[-1]) | Flags.VALIDATES * (not is_training)
+            self._append(arrays, step.samples, self._program(step), flags, self.sent)
+            self.sent += 1
+        if is_last and is_training and self.writer.position.epoch == self.journal.epoch:
+            self.writer.append(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
+
+    def _program(self, step: Step) -> bytes:
+        if step not in self._steps:
+            layout = self.layout
+            places = tuple(layout.places.get(variable) for variable in step.variables)
+            key = step.digest, places, layout.kind
+            if None in places or key not in self._programs:  # a constant may have changed
+                self._programs[key] = as_text(step.encode(layout))
+            self._steps[step] = self._programs[key]
+        return self._steps[step]
+
+    def _append(self, arrays: list[Any], samples: int, program: bytes, flags: int, index: int | None = None) -> None:
+        own = b"" if program == self._main and not flags & Flags.VALIDATES else program
+        part = samples if self.form.pooled > 1 else self.form.microbatch
+        batch = Tensors(arrays, samples, own, is_for_step=True).divided(part, self._hashing.map)
+        if index is not None:
+            journal, digest = self.journal, hash_of([batch.part_hashes, bytes([flags])])
+            if journal.first_batch + index < self.writer.position.batches:
+                self._require_same(index, digest)
+                return
+            journal.note_batch(index, digest)
+        self.writer.append(batch, flags)
+
+    def _require_same(self, index: int, digest: bytes) -> None:
+        if not self.same_data and self.journal.batches[index : index + 1] not in ([], [digest]):
+            remedy = "To resume that call all the same, pass same_data=True. To begin anew, choose another dir"
+            raise ValueError(f"batch {index} differs from the one that {self.run.path} has trained on. {remedy}")
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the feed takes so much of the disk that the next update should wait for a checkpoint."""
+        return self.writer.is_full(self.states.base_batches)
+
+    # Results
+
+    def values(self, end: int) -> list[float] | None:
+        """Wait for what the nodes report for an update. Return None if that was lost with a node, in an evaluation."""
+        while end not in self.journal.results and self._reported < end:
+            self.wait()
+        values = self.journal.results.pop(end, None)
+        if values is None and self.layout.kind == "train":
+            self.states.keep_checkpoint(self.journal.first_step + self.shown)
+            values = self.states.logs_after(self.journal.first_step + end)
+        while values and not values[0] > 0:  # the step has failed, and the program will say why
+            self.wait()
+        return values
+
+    def wait(self) -> None:
+        """Handle the next event."""
+        self.writer.seal()
+        event = next(self._reports, None)
+        if event is None:
+            raise ProgramError("the run was stopped before the end of the call")
+        if isinstance(event, _events.Message):
+            _show(event)
+        elif isinstance(event, _events.BatchLogs):
+            self._take_logs(event.logs)
+        elif isinstance(event, _events.Progress):
+            self._take_progress(event.report)
+        elif isinstance(event, _events.EpochState):
+            self._take_state(event.path)
+        elif isinstance(event, _events.Epoch) and event.report["epoch"] >= self.journal.epoch:
+            is_complete = self.layout.kind == "train" or any(v["name"].startswith("val_") for v in event.report["values"])
+            self._reported = max(self._reported, self.sent * is_complete)
+
+    def _take_logs(self, logs: list[Json]) -> None:
+        kind = self.layout.kind
+        own = (log for log in logs if (log["epoch"], bool(log.get("validation"))) == (self.journal.epoch, kind == "test"))
+        if results := {log["batch"] + 1: list(map(float, log["values"])) for log in own}:
+            self._reported = max(self._reported, *results)
+            self.journal.note_results(results)
+
+    def _take_progress(self, report: Json) -> None:
+        if self.layout.kind == "train":
+            self.states.keep_checkpoint(self.journal.first_step + self.shown)
+            self.on_progress(report)
+            if report.get("waiting"):  # they have sent all logs that they will
+                self._reported = max(self._reported, report["step"] - self.journal.first_step)
+
+    def _take_state(self, path: Path) -> None:
+        if _checkpoints.manifest(path)["epoch"] < self.journal.epoch:  # a killed process has left it
+            self.states.keep_epoch(path)
+        else:
+            self._state, self._reported = path, math.inf  # type: ignore[assignment]
+
+    # States
+
+    def last_state(self, variables: list[Variable]) -> dict[Variable, Any]:
+        """End the epoch, and return the values of some variables after it."""
+        while self.layout.kind == "train" and not self._state:
+            self.wait()
+        values = self._read(self._state, variables) if self._state else {}
+        self.journal.end()
+        self.states.end_process()
+        if self._state:
+            self.states.keep_epoch(self._state)
+        self._is_open = False
+        return values
+
+    def state_after(self, end: int, variables: list[Variable]) -> dict[Variable, Any]:
+        """Return the values of some variables after an update, which this machine computes again."""
+        step = self.journal.first_step + end
+        self.states.keep_checkpoint(step)
+        return self._read(self.states.after(step), variables)
+
+    def has_state_after(self, end: int) -> bool:
+        """Report whether `state_after` can answer. In a resumed call, the earlier states are gone."""
+        return self.states.base_step <= self.journal.first_step + end
+
+    def _read(self, state: Path, variables: list[Variable]) -> dict[Variable, Any]:
+        entries, places = self.layout.entries, self.layout.places
+        wanted = {stored_name(entries[places[variable]]): variable for variable in variables}
+        files = _checkpoints.weights(state), state / "state.safetensors"
+        pairs = ((wanted[name], array) for file in files for name, array in read_arrays(file, wanted))
+        return {variable: variable.from_stored(decoded(entries[places[variable]], array)) for variable, array in pairs}
+
+    def stop(self) -> None:
+        """End the nodes, which save their state. The run keeps all that it needs to resume."""
+        events, self._events = self._events, None
+        with contextlib.ExitStack() as stack:
+            stack.callback(self.states.end_process)
+            stack.callback(self._hashing.shutdown)
+            stack.callback(self.writer.close)
+            if events:
+                stack.callback(events.close)
+                self.writer.seal()
+                try:
+                    events.stop(_show_warning)
+                except ProgramError as error:
+                    if not self._is_open:  # otherwise it concerns a step that no longer counts, or the caller has it
+                        say(str(error))
+
+
+def _show(message: _events.Message) -> None:
+    if message.is_warning or message.is_news:
+        say(message.text)
+
+
+def _show_warning(message: _events.Message) -> None:
+    if message.is_warning:
+        say(message.text)

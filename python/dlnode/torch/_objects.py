@@ -1,0 +1,153 @@
+"""Keeps the user's objects truthful during a call, in which the nodes and the tracer are ahead of the loop.
+
+The tensors that the step changes are out of date, so a tripwire guards them. If the loop's body uses one, all get the
+values of its batch first. If the source of the batches uses one, that is refused. So is any change to what the step reads.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterator, Mapping
+
+import torch
+
+from dlnode._refusals import TranslationError, require
+from dlnode.torch._trace._code import users_line
+from dlnode.torch._trace._reach import Moment, Snapshot
+from dlnode.torch._trace._steps import Variable
+from dlnode.torch._trace._tracer import Experience, Tracer
+from dlnode.torch._tripwire import Tripwire
+
+Values = Mapping[Variable, torch.Tensor]
+
+_SHORTER_CALLS = "To do that every n steps, train on itertools.islice(batches, n) at a time"
+
+
+class Objects:
+    """`fetch` returns the values after the batch whose result the loop has."""
+
+    tracer: Tracer
+
+    def __init__(self, experience: Experience, is_training: bool, fetch: Callable[[], Values]) -> None:
+        self.experience, self.is_training, self.fetch = experience, is_training, fetch
+        self.tripwire = Tripwire(self._on_use)
+        self.is_loaded = False  # whether the tensors have the values that the body may see
+        self._shown: tuple[Moment, frozenset[Variable]] | None = None  # to the body, with the variables that it lacks
+        self._loaded: Values = {}
+        self._touched: dict[Variable, None] = {}  # by the running code of the user
+        self._guarded = None  # the latest trace whose tensors the tripwire has
+        self._thread = threading.get_ident()
+        self._is_reading = False
+
+    def _arm(self) -> None:
+        tracer = self.tracer
+        if tracer.traces and tracer.traces[-1] is not self._guarded:
+            trace, variables = tracer.traces[-1], tracer.variables.all.values()
+            self.tripwire.disarm()
+            snapshots = trace.before, trace.after
+            pairs = [(x, v) for v in variables for snapshot in snapshots if (x := v.tensor_in(snapshot)) is not None]
+            if not self._guarded:
+                self.tripwire.add_aliases({id(tensor.untyped_storage()): variable for tensor, variable in pairs})
+            self.tripwire.add(pairs)
+            self._guarded = trace
+        self.tripwire.arm()
+
+    def _on_use(self, variable: Variable, function: str) -> None:
+        is_stale = self.is_training and variable in self.tracer.variables.written
+        if is_stale and (self._is_reading or threading.get_ident() != self._thread):
+            who = "the source of the batches" if self._is_reading else "another thread"
+            cause = f"{who} uses {variable.path}, which the nodes are changing"
+            raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step, or between two calls of train")
+        if self._shown and is_stale:
+            moment, dropped = self._shown
+            if function == "grad" and any(other.path == f"{variable.path}.grad" for other in dropped):
+                cause = f"the loop uses the gradient of {variable.path}, which the nodes do not keep"
+                raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step")
+            self.load_shown()
+        self._touched[variable] = None
+
+    # The user's code
+
+    @contextlib.contextmanager
+    def reading(self) -> Iterator[None]:
+        """Surround the code of the source."""
+        self._arm()
+        self._is_reading = True
+        try:
+            yield
+        finally:
+            self._is_reading = False
+        if changed := self._changed_tensors(self.tracer.snapshot):
+            raise TranslationError(f"the source of the batches changes {changed[0]}. Let the batch bring that value")
+
+    def show(self, moment: Moment, dropped: frozenset[Variable], present: Moment) -> None:
+        """Prepare for the body of the loop."""
+        moment.restore(present.watch)
+        self._shown, self.is_loaded = (moment, dropped), False
+        self._arm()
+
+    def load_shown(self) -> None:
+        """Give the tensors their values after the batch that the body has, unless they have these."""
+        if self._shown and not self.is_loaded:
+            self._loaded = self.fetch()
+            self.load(self._loaded, self._shown[0].watch.snapshot, self._shown[1])
+            self.is_loaded = True
+
+    def end_body(self, present: Moment) -> None:
+        """Raise TranslationError if the body has changed what the step reads. Otherwise return to the tracer's state."""
+        assert self._shown, "a body has run"
+        (moment, dropped), watch = self._shown, self._shown[0].watch
+        numbers, changed = moment.changed_numbers(), self._changed_tensors(watch.snapshot)
+        is_current = watch.is_current()
+        if not is_current:
+            _, described, replaced = self.tracer.changes(watch)
+            removed = {variable.path for variable in dropped} if self.is_loaded else ()
+            changed += (path for path in [*described, *replaced] if path not in removed)
+        if numbers or changed:
+            remedy = "Do that in the step, or where the batches are made" if numbers else _SHORTER_CALLS
+            cause = f"the body of the loop changes {[*numbers, *changed][0]}, but the nodes have passed its batch"
+            raise TranslationError(f"{users_line().quoted}: {cause}. {remedy}")
+        self._shown, self._loaded = None, {}
+        present.restore(watch if is_current else None)
+
+    def _changed_tensors(self, snapshot: Snapshot) -> list[str]:
+        """Return the paths of the variables that the user's code has written."""
+        touched, self._touched = self._touched, {}
+        variables = self.tracer.variables.all.values() if self.is_loaded and self._shown else touched
+        if variables:
+            self.tripwire.disarm()
+        pairs = ((v, self._loaded.get(v, v.value), v.tensor_in(snapshot)) for v in variables)
+        stale = () if self._loaded else self.tracer.variables.written
+        return [v.path for v, old, x in pairs if v not in stale and old is not None and x is not None and _differs(x, old)]
+
+    # Loading
+
+    def load(self, values: Values, snapshot: Snapshot, dropped: frozenset[Variable] = frozenset()) -> None:
+        """Give each tensor that a trace has written its value. One that `values` lacks is as before the running epoch."""
+        self.tripwire.disarm()
+        for variable in self.tracer.variables.written:
+            tensor, value = variable.tensor_in(snapshot), values.get(variable, variable.value)
+            if tensor is not None and variable in dropped and (variable in self.tracer.of_batches or variable.path.endswith(".grad")):
+                self._remove(variable, snapshot)
+            elif tensor is not None and value is not None and variable not in dropped:
+                _assign(tensor, value)
+
+    def _remove(self, variable: Variable, snapshot: Snapshot) -> None:
+        place = snapshot.places[variable.path]
+        require(not isinstance(place.container, tuple), f"the step leaves activations in {variable.path}. Remove that")
+        place.set(None)
+        if not variable.path.endswith(".grad"):
+            self.experience.warn_once(f"the nodes do not keep the activations in {variable.path}, which is None now")
+
+
+def _differs(tensor: torch.Tensor, value: torch.Tensor) -> bool:
+    return not torch.equal(tensor, value) and not torch.allclose(tensor, value.to(tensor.dtype), 0, 0, equal_nan=True)
+
+
+def _assign(tensor: torch.Tensor, value: torch.Tensor) -> None:
+    """Write in place, so that all aliases get the value."""
+    if 0 in tensor.stride() or tensor.is_inference():
+        tensor.data = value.to(tensor.dtype, copy=True)
+    else:
+        tensor.detach().copy_(value)

@@ -1,0 +1,126 @@
+"""All uses of PyTorch's private names. A test keeps them out of the other modules."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib
+import sys
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple
+
+import torch
+from torch._decomp import decomposition_table
+from torch.utils._python_dispatch import TorchDispatchMode as DispatchMode
+
+from dlnode._patching import intercepted, wrapped
+
+__all__ = ["DispatchMode"]
+
+WITHOUT_OVERRIDES = torch._C._disabled_torch_function_impl  # as the __torch_function__ of a subclass
+
+MODULE_MEMBERS = "_parameters", "_buffers", "_modules"  # the dictionaries whose items a module shows as attributes
+
+
+def ignoring_subclasses() -> Any:
+    """Return a context manager in which no subclass of Tensor overrides functions."""
+    return torch._C.DisableTorchFunctionSubclass()
+
+
+def without_function_modes() -> Any:
+    return torch._C.DisableTorchFunction()
+
+
+class Signature(NamedTuple):
+    """What the recorder needs to know of an overload of an operator."""
+
+    name: str  # without the underscore of an operation in place
+    overload: str
+    is_in_place: bool
+    outs: list[str]  # the names of the arguments that receive the results
+    defaults: list[Any]  # of all positional arguments
+    is_composite: bool  # whether PyTorch defines it by other operators
+    is_mutable: bool
+
+
+@functools.cache
+def signature(op: Any) -> Signature:
+    schema, name = op._schema, op.overloadpacket.__name__
+    is_in_place = name.endswith("_") and not name.endswith("__")
+    outs = [argument.name for argument in schema.arguments if argument.is_out]
+    defaults = [argument.default_value for argument in schema.arguments if not argument.kwarg_only]
+    has_kernel = torch._C._dispatch_has_kernel(op.name())
+    is_composite = has_kernel and torch._C._dispatch_has_kernel_for_dispatch_key(op.name(), "CompositeImplicitAutograd")
+    name = name[:-1] if is_in_place else name
+    return Signature(name, schema.overload_name, is_in_place, outs, defaults, is_composite, schema.is_mutable)
+
+
+def decomposition(op: Any) -> Callable[..., Any] | None:
+    """Return PyTorch's definition of an operator by simpler ones."""
+    found: Callable[..., Any] | None = op.impl_aten if op.namespace == "prims" else decomposition_table.get(op)
+    return found
+
+
+def is_foreach(name: str) -> bool:
+    return name.startswith("_foreach_")
+
+
+def single(name: str) -> str:
+    """Return the name of the function that one for lists of tensors applies to each."""
+    return name.removeprefix("_foreach_")
+
+
+def is_convolution(module: Any) -> bool:
+    return isinstance(module, torch.nn.modules.conv._ConvNd)
+
+
+@contextlib.contextmanager
+def traceable_library(minimum: Any, maximum: Any, to_float: Any) -> Iterator[None]:
+    """Make PyTorch's own Python code choose the ways that a trace can follow.
+
+    The arguments replace Python's built-in functions where PyTorch applies them to the values of tensors.
+    """
+    adafactor = importlib.import_module("torch.optim._adafactor")
+    transformer = importlib.import_module("torch.nn.modules.transformer")
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(_shadowing(adafactor, min=minimum, max=maximum))
+        stack.enter_context(_shadowing(torch.nn.modules.batchnorm, float=to_float))
+        stack.enter_context(intercepted(transformer, "_detect_is_causal_mask", _stated_causality))
+        stack.enter_context(torch.autograd._force_original_view_tracking(True))  # or its gradients use as_strided
+        if "torch._dynamo" in sys.modules:
+            stack.enter_context(torch.compiler.set_stance("force_eager"))
+        yield
+
+
+@contextlib.contextmanager
+def _shadowing(module: Any, **functions: Any) -> Iterator[None]:
+    vars(module).update(functions)
+    try:
+        yield
+    finally:
+        for name in functions:
+            del vars(module)[name]
+
+
+def _stated_causality(_: Any, mask: Any, is_causal: bool | None = None, size: int | None = None) -> bool:
+    """PyTorch looks at the values of a mask only to find a faster kernel."""
+    return is_causal is True
+
+
+def disabled(thing: Any) -> contextlib.AbstractContextManager[None]:
+    """Turn off an instance of autocast or GradScaler."""
+    return wrapped(thing, "_enabled", lambda _: False)
+
+
+def is_enabled(autocast: Any) -> bool:
+    return bool(autocast._enabled)
+
+
+def as_if_compiling() -> contextlib.AbstractContextManager[None]:
+    """Let libraries such as Transformers skip the shortcuts that depend on values. PyTorch's own code needs none."""
+
+    def is_compiling(original: Callable[[], bool]) -> bool:
+        caller = sys._getframe(2).f_globals.get("__name__", "")
+        return original() if caller.partition(".")[0] in ("torch", "torchvision") else True
+
+    return intercepted(torch.compiler, "is_compiling", is_compiling)

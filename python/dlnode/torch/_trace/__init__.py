@@ -1,0 +1,16 @@
+"""Records a step of PyTorch as a function of the format, together with what it does in Python.
+
+Begin with _tracer, which finds or makes the trace for each batch. It has these parts:
+
+    _recording                one call of the step, and the `Trace` that it gives
+      _recorder                 follows each ATen operation, with its views and writes
+      _functions                replaces the functions that the recorder cannot follow; _recurrent those of RNNs
+      _numbers                  stands for a Python number that changes from batch to batch
+      _optimizers               marks the gradients, and applies the rules of machines=
+      _code                     the user's lines, and what their Python code does outside of any object
+    _reach                    the Python state that a step can reach, and the moments that it passes through
+    _steps                    a trace, and its program
+    _check                    the comparison of that program with PyTorch
+
+Keras with PyTorch's backend uses _recorder and _functions too.
+"""

@@ -1,0 +1,167 @@
+"""Looks at the user's Python code: which line runs, and what a step does that no object shows."""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import dis
+import inspect
+import io
+import itertools
+import linecache
+import os
+import re
+import sys
+import time
+import types
+import warnings
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+import torch
+
+from dlnode._walk import is_installed
+
+_TORCH, _DLNODE = (os.path.dirname(file) + os.sep for file in (torch.__file__, os.path.dirname(os.path.dirname(__file__))))
+_CLOCKS = {time.time, time.monotonic, time.perf_counter, time.time_ns, time.perf_counter_ns}
+_TESTS_FOR_NAN = {"isnan", "isinf", "isfinite"}
+
+
+class Line(NamedTuple):
+    file: str
+    number: int
+
+    def __str__(self) -> str:
+        """Without the directory, since programs contain this."""
+        return f"{os.path.basename(self.file)}:{self.number}"
+
+    @property
+    def quoted(self) -> str:
+        text = linecache.getline(self.file, self.number).strip()
+        return f"{self} `{text}`" if text else str(self)
+
+
+def _frames() -> Iterator[types.FrameType]:
+    frame: types.FrameType | None = sys._getframe(1)
+    while frame:
+        yield frame
+        frame = frame.f_back
+
+
+def _line(frame: types.FrameType) -> Line:
+    return Line(frame.f_code.co_filename, frame.f_lineno)
+
+
+def _is_users(file: str) -> bool:
+    return not is_installed(file) and not file.startswith(("<frozen", "<string>", "<eval_with_key>"))
+
+
+def users_line() -> Line:
+    """Return the innermost running line that is in no installed package, or else the outermost one."""
+    for frame in _frames():
+        if _is_users(frame.f_code.co_filename):
+            break
+    return _line(frame)
+
+
+class Place(NamedTuple):
+    """Where a step does something: the user's line, and the one that does it, perhaps in a library."""
+
+    users: Line
+    acting: Line
+
+    @staticmethod
+    def here() -> Place:
+        own = _DLNODE, os.path.join(_TORCH, "overrides"), os.path.join(_TORCH, "_"), os.path.join(_TORCH, "utils", "_")
+        acting = next(frame for frame in _frames() if not frame.f_code.co_filename.startswith(own))
+        return Place(users_line(), _line(acting))
+
+    def __str__(self) -> str:
+        return self.users.quoted + ("" if self.acting == self.users else f" (in {self.acting.quoted})")
+
+    @property
+    def is_check(self) -> bool:
+        """Whether the acting line only makes sure that all is well: it asserts, raises an error or tests for NaN."""
+        try:
+            tree = ast.parse("".join(linecache.getlines(self.acting.file)))
+        except SyntaxError:  # as for a cell of a notebook with its magic commands
+            return False
+        statements = (node for node in ast.walk(tree) if isinstance(node, (ast.Assert, ast.If)))
+        return any(_is_check(statement, self.acting.number) for statement in statements)
+
+
+def _is_check(statement: ast.Assert | ast.If, line: int) -> bool:
+    if not statement.lineno <= line <= (statement.test.end_lineno or 0):
+        return False
+    if isinstance(statement, ast.Assert) or isinstance(statement.body[-1], ast.Raise):
+        return True
+    names = (getattr(node, "attr", None) or getattr(node, "id", None) for node in ast.walk(statement.test))
+    return not _TESTS_FOR_NAN.isdisjoint(names)
+
+
+def line_of(path: str, codes: Iterable[types.CodeType], step: Any) -> str:
+    """Return a line of some code that is likely to change the place with a path, or else the first one of a step."""
+    words = [word for word in re.findall(r"[A-Za-z_]\w*", path) if word not in ("self", "the", "of", "length")]
+    own = sorted((code for code in codes if _is_users(code.co_filename)), key=lambda code: code.co_firstlineno)
+    instructions = [(code, one) for code in own for one in dis.get_instructions(code)]
+    for word, verb in itertools.product(reversed(words), ("STORE", "LOAD")):
+        for code, one in instructions:
+            if one.argval == word and one.opname.startswith(verb):
+                starts = (line for offset, line in dis.findlinestarts(code) if offset <= one.offset and line)
+                return Line(code.co_filename, [code.co_firstlineno, *starts][-1]).quoted
+    first = getattr(inspect.unwrap(step), "__code__", None)
+    return (Line(first.co_filename, first.co_firstlineno) if first else users_line()).quoted
+
+
+class Observer:
+    """Sees each call that a step makes, as a profiler does."""
+
+    def __init__(self) -> None:
+        self.codes: set[types.CodeType] = set()  # that have run
+        self.obstacle = ""  # describes the first effect that the nodes would not repeat
+        self.seeds: set[int] = set()  # that the step has given to a generator of PyTorch
+
+    def observing(self) -> contextlib.AbstractContextManager[None]:
+        return profiling(self._see)
+
+    def _see(self, frame: types.FrameType, event: str, called: Any) -> None:
+        if event == "call":
+            self.codes.add(frame.f_code)
+        elif event == "c_return" and called.__name__ == "manual_seed":
+            self.seeds.add(called.__self__.initial_seed())
+        elif event == "c_call" and not self.obstacle:
+            is_write = called.__name__ == "write" and isinstance(called.__self__, io.IOBase)
+            if (called is print or is_write) and frame.f_globals.get("__name__") not in _WARNINGS:
+                self.obstacle = f"{Place.here()}: the step prints or writes a file. Do that in the loop"
+            elif called in _CLOCKS:
+                self.obstacle = f"{Place.here()}: the step reads the clock. Measure and log in the loop"
+
+    @property
+    def names(self) -> set[str]:
+        """Those of all attributes and variables that the step may have read."""
+        codes = [code for code in self.codes if not code.co_filename.startswith(_DLNODE)]
+        words = ((*code.co_names, *code.co_freevars, *code.co_consts) for code in codes)
+        return {word for each in words for word in each if isinstance(word, str)}
+
+    @property
+    def functions(self) -> list[tuple[str, int]]:
+        """Identifies the code of the user and of the optimizers that has run."""
+        codes = (code for code in self.codes if _is_users(code.co_filename) or code.co_name == "zero_grad")
+        return sorted((code.co_name, code.co_firstlineno) for code in codes)
+
+
+_WARNINGS = warnings.__name__, "_py_warnings"
+
+
+@contextlib.contextmanager
+def profiling(function: Any) -> Iterator[None]:
+    """Replace this thread's profiler. One that is written in C, such as cProfile, needs its own method to return."""
+    before: Any = sys.getprofile()
+    sys.setprofile(function)
+    try:
+        yield
+    finally:
+        if before is None or callable(before):
+            sys.setprofile(before)
+        else:
+            before.enable()

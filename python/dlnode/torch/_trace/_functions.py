@@ -1,0 +1,222 @@
+"""Replaces the functions of PyTorch that the recorder cannot follow: they read values, or bypass the dispatcher."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+from torch.nn import functional
+from torch.nn.attention import SDPBackend, sdpa_kernel
+
+from dlnode._graph._functions import Unsupported
+from dlnode._patching import intercepted
+from dlnode._refusals import TranslationError
+from dlnode.torch import _private
+from dlnode.torch._rules._recurrent import CELLS
+from dlnode.torch._trace import _numbers, _recurrent
+from dlnode.torch._trace._code import Place
+from dlnode.torch._trace._numbers import Number
+from dlnode.torch._trace._recorder import NEEDS_VALUE, Recorder, tensors_in
+
+Tensor = torch.Tensor
+
+_PRINTS = "the step turns a tensor into text. Return the tensor, and print it in the loop"
+_READS = {
+    **dict.fromkeys(("__bool__", "__float__", "__int__", "__index__", "tolist"), NEEDS_VALUE),
+    **dict.fromkeys(("numpy", "__array__"), "the step gives a tensor to NumPy. Use PyTorch's functions, or return it"),
+    **dict.fromkeys(("__repr__", "__str__", "__format__"), _PRINTS),
+}
+
+
+class Functions(torch.overrides.TorchFunctionMode):
+    """`momentum` changes that of each batch normalization."""
+
+    def __init__(self, recorder: Recorder, momentum: Callable[[Any], Any] = lambda momentum: momentum) -> None:
+        super().__init__()
+        self.recorder, self.momentum = recorder, momentum
+
+    def __torch_function__(self, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
+        name, kwargs = getattr(function, "__name__", ""), dict(kwargs or {})
+        try:
+            if name in _READS:
+                with self.recorder.paused():
+                    self.recorder.read(args[0], _READS[name])
+                    return function(*args, **kwargs)
+            if _private.is_foreach(name):
+                return self._for_each(_private.single(name), *args, **kwargs)
+            return self._call(function, name, args, kwargs)
+        except Unsupported as error:
+            raise TranslationError(f"{Place.here()}: {error.reason}") from None
+
+    def _call(self, function: Any, name: str, args: Any, kwargs: dict[str, Any]) -> Any:
+        if name in CELLS and isinstance(args[3], bool):  # otherwise the sequences are packed
+            return _recurrent.network(self.recorder, function, *args)
+        if special := getattr(self, f"_on_{name.strip('_')}", None):
+            return special(function, *args, **kwargs)
+        args, kwargs = _promoted(args, kwargs)
+        return function(*args, **kwargs)
+
+    def _for_each(self, name: str, *args: Any, **kwargs: Any) -> list[Any]:
+        is_in_place, name = name.endswith("_"), name.removesuffix("_")
+        name = {"maximum": "clamp_min", "minimum": "clamp_max", "norm": "vector_norm"}.get(name, name)
+        owner = torch.Tensor if is_in_place else torch.linalg if name == "vector_norm" else torch
+        function = getattr(owner, name + "_" * is_in_place)
+        count = max(len(arg) for arg in args if isinstance(arg, (list, tuple)))
+        rows = ([arg[i] if isinstance(arg, (list, tuple)) else arg for arg in args] for i in range(count))
+        return [self._call(function, name, row, kwargs) for row in rows]
+
+    def _is_constant(self, tensor: Tensor) -> bool:
+        with self.recorder.paused():
+            return self.recorder.is_constant(tensor)
+
+    # The functions that `_call` finds by their names
+
+    def _on_item(self, function: Any, tensor: Tensor) -> Any:
+        return function(tensor) if tensor.numel() != 1 or self._is_constant(tensor) else _numbers.of(tensor)
+
+    def _on_add(self, function: Any, x: Any, *others: Any, **options: Any) -> Any:
+        """PyTorch would take the value of a tensor that is given as a factor."""
+        if len(others) == 2 and not function.__name__.startswith("addc"):  # the old form add(alpha, y)
+            others, options = others[1:], options | {"alpha": others[0]}
+        elif len(others) == 3:  # the old form addcmul(value, y, z), or that for lists, which has the value last
+            is_first = not isinstance(others[0], Tensor) or isinstance(others[0], Number)
+            others, options = others[is_first:][:2], options | {"value": others[0 if is_first else 2]}
+        (x, *operands), options = _promoted((x, *others), options)
+        for name in "alpha", "value":
+            if isinstance(options.get(name), Tensor):
+                operands[0] = operands[0] * options.pop(name)
+        return function(x, *operands, **options)
+
+    _on_sub = _on_addcmul = _on_addcdiv = _on_add
+
+    def _on_clamp(self, function: Any, x: Tensor, min: Any = None, max: Any = None, **options: Any) -> Any:
+        (x, *limits), _ = _promoted((x, min, max), {})
+        if tensors := tensors_in(limits):
+            limits = [tensors[0].new_tensor(limit) if _numbers.is_plain(limit) else limit for limit in limits]
+        return function(x, *limits, **options)
+
+    _on_clip = _on_clamp
+
+    def _on_tensor(self, function: Any, *args: Any, **options: Any) -> Any:
+        """PyTorch would copy the values of tensors and numbers that are given within a list."""
+        is_method = function.__name__ == "new_tensor"
+        data, *rest = args[is_method:] or [options.get("data")]
+        if rest or type(data) is not Number and (isinstance(data, Tensor) or not tensors_in(data)):
+            return function(*args, **options)
+        dtype = options.get("dtype") or (args[0].dtype if is_method else None)
+        stacked = _stacked(data).detach()
+        return stacked.to(dtype or stacked.dtype, copy=True).requires_grad_(options.get("requires_grad", False))
+
+    _on_as_tensor = _on_new_tensor = _on_tensor
+
+    def _on_full(self, function: Any, *args: Any, **options: Any) -> Any:
+        fill = args[-1] if args else None
+        if not isinstance(fill, Tensor) or "fill_value" in options:
+            return function(*args, **options)
+        return function(*args[:-1], 0.0 if fill.is_floating_point() else 0, **options).copy_(fill)
+
+    _on_full_like = _on_new_full = _on_full
+
+    def _on_getitem(self, function: Any, x: Tensor, index: Any) -> Any:
+        is_scalar = isinstance(index, Tensor) and not index.ndim and index.dtype == torch.int64
+        return function(x, index.view(1))[0] if is_scalar and not self._is_constant(index) else function(x, index)
+
+    def _on_one_hot(self, function: Any, input: Tensor, num_classes: int = -1) -> Any:
+        if num_classes < 0:
+            with self.recorder.paused():
+                self.recorder.read(input, "one_hot needs num_classes")
+                num_classes = int(input.max()) + 1
+        return input.new_zeros((*input.shape, num_classes)).scatter_(-1, input.unsqueeze(-1), 1)
+
+    def _on_batch_norm(self, function: Any, *args: Any, **options: Any) -> Any:
+        if function is not functional.batch_norm:
+            return function(*args, **options)
+        names = "input running_mean running_var weight bias training momentum eps".split()
+        options = {"momentum": 0.1} | dict(zip(names, args)) | options
+        momentum = options["momentum"] = self.momentum(options["momentum"])
+        olds = options["running_mean"], options["running_var"]
+        if not isinstance(momentum, Tensor) or olds[0] is None:
+            return function(**options)
+        news = [old.clone() for old in olds]
+        result = function(**options | {"running_mean": news[0], "running_var": news[1], "momentum": 1.0})
+        for old, new in zip(olds, news):
+            old.lerp_(new, momentum.to(old.dtype))
+        return result
+
+    def _on_embedding_bag(self, function: Any, ids: Tensor, table: Tensor, offsets: Any = None, **options: Any) -> Any:
+        """The options come by name from torch.nn.functional."""
+        mode, weights, padding = options["mode"], options["per_sample_weights"], options["padding_idx"]
+        if ids.ndim == 2:
+            offsets = torch.arange(0, ids.numel(), ids.shape[1])
+        elif options["include_last_offset"]:
+            offsets = offsets[:-1]
+        ids, count = ids.flatten(), len(offsets)
+        bags = torch.searchsorted(offsets.long(), torch.arange(len(ids)), right=True) - 1
+        if padding is not None:
+            bags = bags.masked_fill(ids == padding % len(table), count)
+        rows = functional.embedding(ids, table, None, options["max_norm"], sparse=options["sparse"])
+        rows = rows if weights is None else rows * weights.reshape(-1, 1)
+        totals, places = rows.new_zeros(count + 1, rows.shape[1]), bags.unsqueeze(1).expand_as(rows)
+        return totals.scatter_reduce(0, places, rows, {"max": "amax"}.get(mode, mode), include_self=False)[:count]
+
+
+def _stacked(data: Any) -> Tensor:
+    if isinstance(data, (list, tuple)):
+        parts = list(map(_stacked, data))
+        dtype = functools.reduce(torch.promote_types, (part.dtype for part in parts))
+        return torch.stack([part.to(dtype) for part in parts])
+    if isinstance(data, Tensor):
+        return (data.float() if type(data) is Number and data.is_floating_point() else data).reshape(())
+    return torch.tensor(data)
+
+
+def _promoted(args: Any, kwargs: dict[str, Any]) -> tuple[Any, dict[str, Any]]:
+    """Give each float number the type that a float of Python gets beside the tensors of a call."""
+    given = [*args, *kwargs.values()]
+    if Number not in map(type, given):
+        return args, kwargs
+    dtypes = {tensor.dtype for tensor in tensors_in(given) if type(tensor) is not Number}
+    if not dtypes or torch.float64 in dtypes:
+        return args, kwargs
+
+    def promoted(arg: Any) -> Any:
+        return arg.float() if type(arg) is Number and arg.is_floating_point() else arg
+
+    return tuple(map(promoted, args)), {name: promoted(arg) for name, arg in kwargs.items()}
+
+
+@contextlib.contextmanager
+def recording(functions: Functions) -> Iterator[None]:
+    """Record all that PyTorch does in the block. Its global settings and its generator are as before afterwards."""
+    recorder = functions.recorder
+
+    def in_float32(original: Any, autocast: Any) -> Any:
+        recorder.has_halves |= _private.is_enabled(autocast)
+        with _private.disabled(autocast):
+            return original(autocast)
+
+    def from_numpy(original: Any, array: Any) -> Any:
+        return array if isinstance(array, Tensor) else original(array)  # the arrays of a batch are tensors
+
+    def refuse_wrapper(*_: Any, **__: Any) -> None:
+        remedy = "Remove it and DistributedSampler, and start the script once, without torchrun"
+        raise TranslationError(f"{Place.here()}: the model is wrapped in DistributedDataParallel. {remedy}")
+
+    with contextlib.ExitStack() as stack:
+        recorder.has_halves |= torch.is_autocast_enabled("cpu")
+        stack.enter_context(torch.autocast("cpu", enabled=False))
+        stack.enter_context(intercepted(torch.autocast, "__enter__", in_float32))
+        stack.enter_context(intercepted(torch, "from_numpy", from_numpy))
+        stack.enter_context(intercepted(torch.nn.parallel.DistributedDataParallel, "forward", refuse_wrapper))
+        stack.enter_context(_private.as_if_compiling())
+        stack.enter_context(_numbers.accepted())
+        stack.enter_context(torch.jit.optimized_execution(False))
+        stack.enter_context(torch.random.fork_rng([]))
+        stack.enter_context(sdpa_kernel(SDPBackend.MATH))
+        stack.callback(torch.backends.mha.set_fastpath_enabled, torch.backends.mha.get_fastpath_enabled())
+        torch.backends.mha.set_fastpath_enabled(False)
+        with recorder, functions:
+            yield

@@ -1,0 +1,413 @@
+"""The Python state that a step can reach through its closure and its globals.
+
+A `Snapshot` names each place by a path, such as "model.fc.weight". It tells whether the state has changed since, and
+puts it back. It calls none of the user's code.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import functools
+import hashlib
+import io
+import logging
+import operator
+import pickle
+import random
+import types
+import zlib
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import numpy as np
+import torch
+
+from dlnode._walk import is_installed, is_library, is_of_library, is_scalar, nested_code
+from dlnode.torch import _private
+from dlnode.torch._trace._numbers import Number, is_plain
+from dlnode.torch._trace._recorder import Key, key_of
+
+Scheduler = torch.optim.lr_scheduler.LRScheduler
+
+_MOST_ITEMS = 10_000  # of a container; a larger one is data, and only its length counts
+_MOST_OBJECTS = 200_000
+_SMALL_ARRAY, _LARGE_ARRAY = 1 << 14, 1 << 24  # bytes that are compared for each batch, and for each trace
+
+_SEQUENCES = list, collections.deque
+_GENERATORS = random.Random, np.random.Generator, np.random.RandomState
+_CLOSED = torch.utils.data.DataLoader, torch.utils.data.Dataset, logging.Logger, io.IOBase, types.ModuleType
+_ABSENT: Any = object()
+
+
+class _Attributes:
+    """Some attributes of an object that has no dictionary for them, with the interface of one."""
+
+    def __init__(self, owner: Any) -> None:
+        self.owner = owner
+
+    def get(self, name: str, default: Any = None) -> Any:
+        with contextlib.suppress(AttributeError, ValueError):  # an empty cell raises the latter
+            return vars(self.owner).get(name, default) if isinstance(self.owner, type) else getattr(self.owner, name)
+        return default
+
+    def __setitem__(self, name: str, value: Any) -> None:
+        setattr(self.owner, name, value)
+
+    def __delitem__(self, name: str) -> None:
+        delattr(self.owner, name)
+
+
+class Place(NamedTuple):
+    path: str
+    container: Any
+    key: Any
+    value: Any  # at the time of the snapshot
+    name: str | None  # by which code reads it, if it is an attribute or a variable
+
+    def get(self) -> Any:
+        if isinstance(self.container, (tuple, *_SEQUENCES)):
+            return self.container[self.key] if self.key < len(self.container) else _ABSENT
+        return self.container.get(self.key, _ABSENT)
+
+    def set(self, value: Any) -> None:
+        if self.get() is value:
+            return
+        if value is _ABSENT:
+            del self.container[self.key]
+        else:
+            self.container[self.key] = value
+
+
+@dataclass
+class _Holder:
+    """The places of one container. It is whole if a new key would be a change too."""
+
+    path: str
+    container: Any
+    places: list[Place]
+    is_whole: bool
+    is_named: bool
+    length: int
+
+
+def numbers_in(value: Any) -> list[Any]:
+    """Return a number as a list, or the items of a tuple of numbers. Anything else has none."""
+    items = value if type(value) is tuple else [value]
+    return list(items) if all(is_plain(item) or isinstance(item, Number) for item in items) else []
+
+
+def _is_leaf(value: Any) -> bool:
+    return is_scalar(value) or bool(numbers_in(value)) or type(value) is tuple and all(map(is_scalar, value))
+
+
+class Snapshot:
+    def __init__(self, roots: Mapping[str, Any]) -> None:
+        self.places: dict[str, Place] = {}
+        self.tensors: dict[str, torch.Tensor] = {}  # each under its first path
+        self.first_paths: dict[Key, str] = {}  # of the dense ones, by their elements, which several may share
+        self.optimizer_paths: set[str] = set()  # of the gradients and the states of optimizers
+        self.objects: dict[int, tuple[str, Any]] = {}  # each with its first path, by id
+        self.progress: dict[str, Any] = {}  # of what changes without an assignment, such as a random generator
+        self._holders: dict[int, list[_Holder]] = collections.defaultdict(list)  # by the id of their owner
+        self._roots, self._pending = list(roots.values()), collections.deque(roots.items())
+        self._watch: Watch | None = None
+        self._storages: list[Any] = []  # so that no other gets their ids
+        self._aliases: dict[str, str] = {}
+        self._globals: dict[tuple[int, str], object] = {}  # an owner for each, since several functions may name it
+        with _private.ignoring_subclasses():
+            self._walk()
+
+    def all(self, kind: Any) -> list[Any]:
+        return [thing for _, thing in self.objects.values() if isinstance(thing, kind)]
+
+    def path_of(self, thing: Any) -> str:
+        path = self.objects[id(thing)][0] if id(thing) in self.objects else ""
+        return self._aliases.get(path, path)
+
+    def watch(self, names: frozenset[str] | None, lifted: frozenset[str]) -> Watch:
+        """Return the part that code with some names can read, or else all. The numbers at the paths `lifted` may change."""
+        if not self._watch or (self._watch.names, self._watch.lifted) != (names, lifted):
+            self._watch = Watch(self, self._reached(names), names, lifted)
+        return self._watch
+
+    def _reached(self, names: frozenset[str] | None) -> list[_Holder]:
+        holders, seen, pending = [], set(), list(map(id, self._roots))
+        while pending:
+            if (owner := pending.pop()) not in seen:
+                seen.add(owner)
+                for holder in self._holders.get(owner, ()):
+                    places = [place for place in holder.places if names is None or not place.name or place.name in names]
+                    holders.append(_Holder(**vars(holder) | {"places": places}))
+                    pending += (id(place.value) for place in places)
+        return holders
+
+    def restore(self) -> None:
+        """Put back all places, also those that no step reads."""
+        _restore((holder for holders in self._holders.values() for holder in holders), None)
+
+    # The walk
+
+    def _walk(self) -> None:
+        """Optimizers come last, so that each parameter has the path that its model gives it."""
+        optimizers: collections.deque[tuple[str, Any]] = collections.deque()
+        while (self._pending or optimizers) and len(self.objects) < _MOST_OBJECTS:
+            is_late = not self._pending
+            path, thing = (optimizers if is_late else self._pending).popleft()
+            if isinstance(thing, (torch.optim.Optimizer, Scheduler)) and not is_late:
+                optimizers.append((path, thing))
+            elif id(thing) not in self.objects:
+                self.objects[id(thing)] = path, thing
+                self._enter(path, thing)
+
+    def _hold(
+        self, owner: Any, path: str, container: Any, members: Iterable[tuple[str, Any, Any]], is_whole: bool = False
+    ) -> None:
+        """Each member is a path, a key, and the name by which code reads it or None."""
+        places = []
+        for inner, key, name in members:
+            while inner in self.places:  # as for variables of one name in two functions
+                inner += "'"
+            place = Place(inner, container, key, None, name)
+            places.append(place := place._replace(value=place.get()))
+            self.places[inner] = place
+            if path in self.optimizer_paths:
+                self.optimizer_paths.add(inner)
+            if place.value is not _ABSENT and not _is_leaf(place.value):
+                self._pending.append((inner, place.value))
+        is_named = bool(places) and places[0].name is not None
+        length = len(container) if is_whole else 0
+        self._holders[id(owner)].append(_Holder(path, container, places, is_whole, is_named, length))
+
+    def _enter(self, path: str, thing: Any) -> None:
+        if isinstance(thing, torch.Tensor):
+            self._enter_tensor(path, thing)
+        elif isinstance(thing, _GENERATORS):
+            self.progress[path] = None if isinstance(thing, random.SystemRandom) else pickle.dumps(thing)
+        elif isinstance(thing, np.ndarray):
+            is_compared = thing.nbytes <= _LARGE_ARRAY and thing.dtype != object
+            self.progress[path] = zlib.crc32(thing.tobytes()) if is_compared else None
+        elif isinstance(thing, (dict, tuple, set, *_SEQUENCES)):
+            self._enter_container(path, thing)
+        elif isinstance(thing, types.FunctionType):
+            self._enter_function(thing)
+        elif isinstance(thing, (types.MethodType, functools.partial, property, staticmethod, classmethod)):
+            self._enter_wrapper(path, thing)
+        elif isinstance(thing, Scheduler):  # its steps stay in Python, and a `Moment` has its attributes
+            parts = (name for name, part in vars(thing).items() if name == "optimizer" or _has_schedulers(part))
+            self._hold(thing, path, vars(thing), ((f"{path}.{name}", name, None) for name in parts))
+        elif isinstance(thing, type):
+            for base in (base for base in thing.__mro__ if not is_of_library(base)):
+                names = (name for name in vars(base) if name == "__call__" or not name.startswith("__"))
+                members = ((f"{base.__name__}.{name}", name, None if name == "__call__" else name) for name in names)
+                self._hold(thing, base.__name__, _Attributes(base), members)
+        elif not isinstance(thing, _CLOSED) and not type(thing).__module__.startswith("dlnode."):
+            self._enter_object(path, thing)
+
+    def _enter_tensor(self, path: str, tensor: torch.Tensor) -> None:
+        self.tensors[path] = tensor
+        if tensor.layout == torch.strided and not torch.nn.parameter.is_lazy(tensor):
+            self._storages.append(tensor.untyped_storage())
+            self._aliases[path] = self.first_paths.setdefault(key_of(tensor), path)
+        if tensor.is_leaf and (tensor.requires_grad or tensor.grad is not None):
+            self.optimizer_paths.add(f"{path}.grad")
+            self._hold(tensor, "", _Attributes(tensor), [(f"{path}.grad", "grad", None)])
+
+    def _enter_container(self, path: str, container: Any) -> None:
+        members: Iterable[tuple[str, Any, None]] = ()
+        if isinstance(container, dict) and len(container) <= _MOST_ITEMS:
+            members = [(f"{path}[{self._key_text(key, i)}]", key, None) for i, key in enumerate(container)]
+        elif not isinstance(container, set) and len(container) <= _MOST_ITEMS:
+            members = [(f"{path}[{index}]", index, None) for index in range(len(container))]
+        self._hold(container, path, container, members, is_whole=True)
+        if getattr(container, "__dict__", None) and not is_of_library(type(container)):
+            self._enter_object(path, container)
+
+    def _key_text(self, key: Any, index: int) -> str:
+        return repr(key) if _is_leaf(key) else self.objects.get(id(key), [f"key {index}"])[0]
+
+    def _enter_function(self, function: types.FunctionType) -> None:
+        code = function.__code__
+        for name, cell in zip(code.co_freevars, function.__closure__ or ()):
+            if id(cell) not in self.objects:  # functions share their variables
+                self.objects[id(cell)] = name, cell
+                self._hold(cell, name, _Attributes(cell), [(name, "cell_contents", name)])
+            self._link(function, cell)
+        if is_installed(code.co_filename):
+            return
+        defaults = ((f"{code.co_name}.{name}", name, None) for name in ("__defaults__", "__kwdefaults__"))
+        self._hold(function, code.co_name, _Attributes(function), defaults)
+        names = dict.fromkeys(name for each in nested_code(code) for name in each.co_names)
+        modules, opened = [("", function.__globals__)], set()
+        while modules:
+            prefix, variables = modules.pop()
+            opened.add(id(variables))
+            for name in (name for name in names if name in variables):
+                self._enter_global(function, prefix + name, variables, name)
+                module = variables[name]
+                if isinstance(module, types.ModuleType) and not is_library(module) and id(vars(module)) not in opened:
+                    modules.append((f"{prefix}{name}.", vars(module)))
+
+    def _enter_global(self, function: Any, path: str, variables: dict[str, Any], name: str) -> None:
+        owner = self._globals.setdefault((id(variables), name), object())
+        if id(owner) not in self._holders:
+            self._hold(owner, path, variables, [(path, name, name)])
+        self._link(function, owner)
+
+    def _link(self, owner: Any, other: Any) -> None:
+        """Let one object lead to another without a place."""
+        pair = (other,)
+        self._holders[id(owner)].append(_Holder("", pair, [Place("", pair, 0, other, None)], False, False, 0))
+
+    def _enter_wrapper(self, path: str, wrapper: Any) -> None:
+        for name in "__self__", "__func__", "fget", "func", "args", "keywords":
+            if (part := getattr(wrapper, name, None)) is not None:
+                self._link(wrapper, part)
+                self._pending.append(("self" if name == "__self__" and path == "step" else path, part))
+
+    def _enter_object(self, path: str, thing: Any) -> None:
+        if isinstance(thing, Iterator):
+            self.progress[path] = _position(thing)
+        if not is_of_library(type(thing)):
+            self._link(thing, type(thing))
+            self._pending.append((type(thing).__name__, type(thing)))
+        attributes = getattr(thing, "__dict__", None)
+        if not isinstance(attributes, dict):
+            return
+        merged = [name for name in _private.MODULE_MEMBERS if isinstance(thing, torch.nn.Module)]
+        for members in (attributes[name] for name in merged if isinstance(attributes.get(name), dict)):
+            self._hold(thing, path, members, [(f"{path}.{name}", name, None) for name in members], is_whole=True)
+        if isinstance(thing, torch.optim.Optimizer):
+            self.optimizer_paths.add(f"{path}.state")
+        members = [(f"{path}.{name}", name, name) for name in attributes if name not in merged]
+        self._hold(thing, path, attributes, members, is_whole=True)
+        self._holders[id(thing)][-1].is_named = True
+
+
+def _has_schedulers(thing: Any) -> bool:
+    return any(isinstance(part, Scheduler) for part in (thing if isinstance(thing, (list, tuple)) else [thing]))
+
+
+def _position(iterator: Any) -> Any:
+    """Return something that changes when an iterator advances, as far as there is any."""
+    if frame := getattr(iterator, "gi_frame", None):
+        return frame.f_lasti, [repr(x) if _is_leaf(x) else id(x) for x in frame.f_locals.values()]
+    return repr(iterator), operator.length_hint(iterator) if type(iterator).__module__ == "builtins" else 0
+
+
+def _restore(holders: Iterable[_Holder], names: Collection[str] | None) -> None:
+    with _private.ignoring_subclasses():
+        for holder in holders:
+            container, places = holder.container, holder.places
+            if isinstance(container, (tuple, set)) or holder.length > _MOST_ITEMS:
+                continue
+            if isinstance(container, _SEQUENCES) and len(container) != holder.length:
+                container.clear()
+                container.extend(place.value for place in places)
+            elif isinstance(container, dict) and holder.is_whole and len(container) != holder.length:
+                keys = {place.key for place in places}.union(_private.MODULE_MEMBERS)
+                for key in [key for key in container if key not in keys]:
+                    if names is None or not holder.is_named or key in names:
+                        del container[key]
+            for place in places:
+                place.set(place.value)
+
+
+class Watch:
+    """The part of a snapshot that a step may read.
+
+    Two parts with equal `signature` give the step the same trace, since their tensors differ at most in their values.
+    """
+
+    def __init__(self, snapshot: Snapshot, holders: list[_Holder], names: frozenset[str] | None, lifted: frozenset[str]) -> None:
+        self.snapshot, self.names, self.lifted, self._holders = snapshot, names, lifted, holders
+        places = [place for holder in holders for place in holder.places if place.path]
+        self.numbers = [place for place in places if place.path in lifted and numbers_in(place.value)]
+        with _private.ignoring_subclasses():
+            self.descriptions = {place.path: self._describe(place) for place in places}
+        self._sized = [holder.container for holder in holders if holder.is_whole]
+        self._lengths = [holder.length for holder in holders if holder.is_whole]
+        self.descriptions |= {f"the length of {h.path}": h.length for h in holders if h.is_whole and not h.is_named}
+        self.signature = hashlib.sha256(repr(sorted(self.descriptions.items())).encode()).digest()
+
+        free = {place.path for place in self.numbers}
+        fixed = [place for place in places if place.path not in free and not isinstance(place.container, tuple)]
+        in_dicts = [place for place in fixed if isinstance(place.container, dict)]
+        self._dicts, self._keys, self._values = ([place[field] for place in in_dicts] for field in (1, 2, 3))
+        self._others = [place for place in fixed if not isinstance(place.container, dict)]
+        self._arrays = [(place.value, place.value.tobytes()) for place in places if _is_small_array(place.value)]
+        self._leaves = [place.value for place in places if isinstance(place.value, torch.nn.Parameter)]
+        self._are_trained = self._read_trained()
+
+    def _describe(self, place: Place) -> str:
+        value = place.value
+        if place.path in self.lifted and numbers_in(value):
+            return f"numbers {[isinstance(x, (int, np.integer)) for x in numbers_in(value)]}"
+        if isinstance(value, torch.Tensor) and not torch.nn.parameter.is_lazy(value):
+            return f"{self.snapshot.path_of(value)} {value.dtype} {tuple(value.shape)} {value.requires_grad}"
+        if _is_leaf(value) or isinstance(value, (torch.dtype, torch.device)):
+            return repr(value)
+        if _is_small_array(value):
+            return f"{value.shape} {zlib.crc32(value.tobytes())}"
+        return f"{type(value).__name__} {getattr(value, '__qualname__', '') if _is_code(value) else ''}"
+
+    def _read_trained(self) -> list[bool]:
+        with _private.ignoring_subclasses():
+            return [leaf.requires_grad for leaf in self._leaves]
+
+    def is_current(self) -> bool:
+        """Report quickly whether nothing but the lifted numbers has been assigned since the snapshot."""
+        with _private.ignoring_subclasses():
+            return (
+                list(map(len, self._sized)) == self._lengths
+                and all(map(operator.is_, map(dict.get, self._dicts, self._keys), self._values))
+                and all(place.get() is place.value for place in self._others)
+                and all(array.tobytes() == before for array, before in self._arrays)
+                and self._read_trained() == self._are_trained
+            )
+
+    def changes(self, later: Watch) -> list[str]:
+        """Return the paths at which a later part has another description."""
+        paths = {**self.descriptions, **later.descriptions}
+        return [path for path in paths if self.descriptions.get(path) != later.descriptions.get(path)]
+
+    def replaced_tensors(self, later: Watch) -> list[str]:
+        tensors = self.snapshot.tensors.items()
+        return [path for path, x in tensors if path in self.descriptions and later.snapshot.tensors.get(path) is not x]
+
+    def restore(self) -> None:
+        _restore(self._holders, self.names)
+
+
+def _is_small_array(value: Any) -> bool:
+    return isinstance(value, np.ndarray) and value.nbytes <= _SMALL_ARRAY and value.dtype != object
+
+
+def _is_code(value: Any) -> bool:
+    return isinstance(value, (types.FunctionType, types.BuiltinFunctionType, types.MethodType, type))
+
+
+class Moment:
+    """The Python state that a step may read, between two batches."""
+
+    def __init__(self, watch: Watch, schedulers: list[Any]) -> None:
+        self.watch = watch
+        self._numbers = [place.get() for place in watch.numbers]
+        self._schedulers = [(scheduler, dict(vars(scheduler))) for scheduler in schedulers]
+
+    def restore(self, present: Watch | None = None) -> None:
+        """`present` describes the state now, if that is known."""
+        if self.watch is not present:
+            self.watch.restore()
+        for place, value in zip(self.watch.numbers, self._numbers):
+            place.set(value)
+        for scheduler, attributes in self._schedulers:
+            vars(scheduler).clear()
+            vars(scheduler).update(attributes)
+
+    def changed_numbers(self) -> list[str]:
+        """Return the paths of the schedulers and the lifted numbers that have changed since."""
+        stepped = [s for s, before in self._schedulers if any(vars(s).get(k) is not v for k, v in before.items())]
+        numbers = [place.path for place, value in zip(self.watch.numbers, self._numbers) if place.get() != value]
+        return [*map(self.watch.snapshot.path_of, stepped), *numbers]

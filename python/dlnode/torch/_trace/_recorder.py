@@ -1,0 +1,423 @@
+"""Runs each ATen operation on the real tensors, and appends it to a graph.
+
+A tensor is known by its storage and its strides. So `.data`, writes through views, and tensors that belong to no module
+need no special case.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import weakref
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import torch
+
+from dlnode._graph._arrays import Array
+from dlnode._graph._functions import TYPES, Unsupported, Value
+from dlnode._graph._layouts import inverse, memory_order, pick
+from dlnode._graph._random import Generator
+from dlnode._refusals import TranslationError
+from dlnode.torch import _private
+from dlnode.torch._rules import _layers, _views
+from dlnode.torch._rules._table import NOISE, RANDOM, RULES, VARIABLE, Graph, unsupported
+from dlnode.torch._rules._views import VIEWS, View
+from dlnode.torch._trace._code import Place, profiling, users_line
+
+Tensor = torch.Tensor
+Key = tuple[Any, ...]
+
+HALVES = torch.float16, torch.bfloat16
+
+_OPTIONS = {"dtype", "layout", "device", "pin_memory", "memory_format", "non_blocking", "generator"}  # no rule gets these
+_ONLY_OF_SHAPES = {"is_same_size", "_has_compatible_shallow_copy_type", "_assert_tensor_metadata", "_assert_scalar"}
+_INDEXING = {"index", "index_put", "_index_put_impl"}
+_DRAWS_OF_AN_OPERATION = 4  # at most
+
+_DYNAMIC_SHAPE = "the shape of a result depends on the data, as for x[mask]. Multiply by the mask, or use torch.where"
+NEEDS_VALUE = "the step needs the value of a tensor in Python, as `if loss > 1` does. Return it, or use torch.where"
+
+
+def dtype_of(tensor: Tensor) -> str:
+    name = str(tensor.dtype).removeprefix("torch.")
+    if name not in TYPES:
+        raise Unsupported(f"the type {name}")
+    return TYPES[name]
+
+
+def key_of(tensor: Tensor) -> Key:
+    """Return what identifies the elements of a tensor, as long as its storage exists."""
+    return id(tensor.untyped_storage()), *_form(tensor)
+
+
+def _form(tensor: Tensor) -> Key:
+    return tensor.storage_offset(), tuple(tensor.shape), tensor.stride(), tensor.dtype
+
+
+def tensors_in(nest: Any) -> list[Tensor]:
+    if isinstance(nest, (list, tuple)):
+        return [tensor for item in nest for tensor in tensors_in(item)]
+    return [nest] if isinstance(nest, Tensor) else []
+
+
+@dataclass(eq=False)
+class _Node:
+    """A tensor. The present value of a view follows from that of its parent."""
+
+    array: Array
+    parent: _Node | None = None
+    view: View | None = None
+    source: Array | None = None  # the value of the parent from which `array` was taken
+
+    def read(self) -> Array:
+        if self.parent and self.view and (source := self.parent.read()) is not self.source:
+            self.array, self.source = self.view.get(source), source
+        return self.array
+
+    def write(self, array: Array) -> None:
+        if self.parent and self.view:
+            self.parent.write(self.view.put(self.parent.read(), array))
+            self.source = self.parent.read()
+        self.array = array
+
+
+class Outside(NamedTuple):
+    """A tensor that has existed before the step."""
+
+    tensor: Tensor
+    alias: Tensor  # it keeps the storage, which an assignment to `data` would replace
+    before: Tensor  # a copy
+    input: Value  # with its axes in the stored order
+    first: Array  # its value until it is written
+
+
+class Read(NamedTuple):
+    """Python has got the value of a tensor."""
+
+    array: Array
+    value: Any
+    place: Place
+    obstacle: str  # if that value depends on the data
+
+
+class Recorder(_private.DispatchMode):
+    """`stored_order` gives the order of the axes in which the nodes keep a tensor of the state."""
+
+    def __init__(self, stored_order: Callable[[Tensor], Sequence[int]], seeds: Collection[int] = ()) -> None:
+        super().__init__()
+        self.graph, self.stored_order = Graph(), stored_order
+        self.outside: dict[Key, Outside] = {}
+        self.reads: list[Read] = []
+        self.has_halves = False  # whether float32 has replaced a type of 16 bits
+
+        self.key = self.graph.input("uint64", [3], RANDOM)
+        self.keys: dict[int, Value] = {}  # in its place, for the generators with some seeds
+        self.fixed_seeds = seeds  # of the generators whose numbers are the same in each step
+        self.noise: dict[Value, Tensor] = {}  # the numbers that PyTorch has drawn
+        self._draws: dict[bytes, int] = {}  # the number of each, by the state of its generator
+
+        self._nodes: weakref.WeakKeyDictionary[Any, dict[Key, _Node]] = weakref.WeakKeyDictionary()  # by storage
+        self._decomposing: list[Any] = []
+        self._is_paused = False
+
+    # Tensors
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        """Let PyTorch compute without a record."""
+        was_paused, self._is_paused = self._is_paused, True
+        try:
+            with _private.without_function_modes():
+                yield
+        finally:
+            self._is_paused = was_paused
+
+    def define(self, tensor: Tensor, array: Array) -> None:
+        """Give a new tensor its value."""
+        self._nodes[tensor.untyped_storage()] = {_form(tensor): _Node(array)}
+
+    def take_as_input(self, tensor: Tensor, source: int, order: Sequence[int]) -> Value:
+        """Define a tensor by a new input, which has its axes in some order."""
+        value = self.graph.input(dtype_of(tensor), pick(tensor.shape, order), source)
+        node = _Node(Array(self.graph, value).transpose(inverse(order)))
+        self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = node
+        return value
+
+    def knows(self, tensor: Tensor) -> bool:
+        return _form(tensor) in self._nodes.get(tensor.untyped_storage(), ())
+
+    def value(self, arg: Any) -> Any:
+        """Return the present array of a tensor, a list with those of several, or any other argument as it is."""
+        if isinstance(arg, Tensor):
+            return self._node(arg).read()
+        return list(map(self.value, arg)) if isinstance(arg, (list, tuple)) else arg
+
+    def is_constant(self, tensor: Tensor) -> bool:
+        return not self.graph.sources[self.value(tensor).value]
+
+    def read(self, tensor: Tensor, obstacle: str = NEEDS_VALUE) -> None:
+        """Note that Python gets the value of a tensor."""
+        if not self.is_constant(tensor):
+            self.reads.append(Read(self.value(tensor), tensor.detach().numpy().copy(), Place.here(), obstacle))
+
+    def _node(self, tensor: Tensor) -> _Node:
+        if tensor.layout != torch.strided or tensor.is_nested:
+            raise Unsupported("a sparse tensor", "Use dense ones, and sparse=False in embeddings")
+        if not self.knows(tensor):
+            self._add_outside(tensor)
+        return self._nodes[tensor.untyped_storage()][_form(tensor)]
+
+    def _add_outside(self, tensor: Tensor) -> None:
+        if tensor.device.type != "cpu":
+            raise Unsupported(f"a tensor on {tensor.device}", "Keep the model and the data on the CPU")
+        if tensor.dtype in HALVES:
+            raise Unsupported(f"a state of the type {tensor.dtype}", "Call model.float()")
+        if not tensor.numel():
+            self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = _Node(self._constant(tensor))
+            return
+        value = self.take_as_input(tensor, VARIABLE, self.stored_order(tensor))
+        alias = tensor.detach()
+        self.outside[key_of(tensor)] = Outside(tensor, alias, alias.clone(), value, self.value(tensor))
+
+    def _like(self, tensor: Tensor | None) -> Any:
+        return None if tensor is None else Array(self.graph, Value(dtype_of(tensor), tuple(tensor.shape)))
+
+    def _constant(self, tensor: Tensor) -> Array:
+        return Array(self.graph, self.graph.constant(tensor.detach().to_dense().numpy(), dtype_of(tensor)))
+
+    # Operations
+
+    def __torch_dispatch__(self, op: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
+        kwargs = kwargs or {}
+        if self._is_paused or op.namespace == "profiler":
+            return op(*args, **kwargs)
+        if self._decomposing:
+            return self._record(op, args, kwargs)
+        with profiling(None), _private.without_function_modes():
+            self.graph.origin = f"{_private.signature(op).name} at {users_line()}"
+            try:
+                return self._record(op, args, kwargs)
+            except Unsupported as error:
+                raise TranslationError(f"{Place.here()}: {error.reason}") from None
+
+    def _record(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        signature = _private.signature(op)
+        name = signature.name
+        if kwargs.get("dtype") in HALVES:
+            self.has_halves, kwargs = True, kwargs | {"dtype": torch.float32}
+        if name in _ONLY_OF_SHAPES:
+            return op(*args, **kwargs)
+        if signature.is_composite:  # autograd expands these, but not within a decomposition or inference_mode
+            with self:
+                return op.decompose(*args, **kwargs)
+        if op.namespace == "c10d":
+            raise Unsupported("torch.distributed", "Remove it, and start the script once: the cluster divides the work")
+        if signature.outs:
+            return self._write_outs(op, signature.outs, args, kwargs)
+        if op.namespace == "aten":
+            if special := getattr(self, f"_op_{name.strip('_')}", None):
+                return special(op, *args, **kwargs)
+            full = (*args, *signature.defaults[len(args) :])
+            if name in VIEWS:
+                return self._view(op, VIEWS[name], full)
+            if name in _INDEXING:
+                full = (args[0], self._without_masks(name, *args[:3]), *full[2:])
+            for table, apply in (NOISE, self._draw), (RULES, self._apply):
+                if rule := table.get(f"{name}.{signature.overload}", table.get(name)):
+                    return apply(op, rule, full, kwargs)
+        return self._without_rule(op, args, kwargs)
+
+    def _apply(self, op: Any, rule: Callable[..., Any], args: Any, kwargs: dict[str, Any]) -> Any:
+        operands = self.value(args)
+        options = {name: self.value(arg) for name, arg in kwargs.items() if name not in _OPTIONS}
+        result = op(*args, **kwargs)
+        if not isinstance(result, (list, tuple)):
+            array = rule(self._like(result), *operands, **options)
+            if result is not None:
+                self._store(op, result, array)
+            return result
+        arrays = rule(list(map(self._like, result)), *operands, **options)
+        for tensor, array in zip(result, arrays):
+            if tensor is not None:
+                self._store(op, tensor, array)
+        if _private.signature(op).name in _layers.WRITES_STATISTICS and arrays[-1]:
+            for tensor, array in zip(args[3:5], arrays[-2:]):
+                self._node(tensor).write(array)
+        return result
+
+    def _store(self, op: Any, tensor: Tensor, array: Array) -> None:
+        assert array.shape == tuple(tensor.shape), f"{op} gives the shape {array.shape}, want {tuple(tensor.shape)}"
+        array = array.astype(dtype_of(tensor))
+        if _private.signature(op).is_in_place:
+            self._node(tensor).write(array)
+        else:
+            self.define(tensor, array)
+
+    def _view(self, op: Any, rule: Callable[..., list[View]], args: Any) -> Any:
+        parent, shape, dtype = self._node(args[0]), tuple(args[0].shape), args[0].dtype
+        result = op(*args)
+        tensors = tensors_in(result)
+        if tensors and tensors[0].dtype != dtype:
+            raise Unsupported("a view with another type")
+        for tensor, view in zip(tensors, rule(shape, [tuple(tensor.shape) for tensor in tensors], *args[1:])):
+            self._define_view(tensor, parent, view)
+        return result
+
+    def _define_view(self, tensor: Tensor, parent: _Node, view: View) -> None:
+        self._nodes[tensor.untyped_storage()].setdefault(_form(tensor), _Node(parent.array, parent, view))
+
+    def _draw(self, op: Any, rule: Callable[..., Array], args: Any, kwargs: dict[str, Any]) -> Any:
+        """A generator that returns to an earlier state, as in a checkpoint of activations, repeats its numbers."""
+        real = kwargs.get("generator") or torch.default_generator
+        if real.initial_seed() in self.fixed_seeds:
+            return self._draw_constant(op, args, kwargs)
+        number = self._draws.setdefault(real.get_state().numpy().tobytes(), len(self._draws))
+        key = Array(self.graph, self.keys.get(real.initial_seed(), self.key))
+        number *= real.initial_seed() not in self.keys
+        generator = Generator(self.graph, (key + key.constant([0, 0, number * _DRAWS_OF_AN_OPERATION])).value)
+
+        operands, result = self.value(args), op(*args, **kwargs)
+        out, order = self._like(result), list(range(result.ndim))
+        if isinstance(operands[0], Array) and operands[0].shape == out.shape and "multinomial" not in op.name():
+            order = memory_order(operands[0].value)
+            operands = [x.broadcast_to(out.shape).transpose(order) if isinstance(x, Array) else x for x in operands]
+        drawn = rule(generator, self._like(result.permute(order)), *operands).astype(out.dtype)
+        self.noise[drawn.value] = result.permute(order).clone(memory_format=torch.contiguous_format)
+        self._store(op, result, drawn.transpose(inverse(order)))
+        return result
+
+    def _draw_constant(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        signature = _private.signature(op)
+        ignores_first = signature.is_in_place or signature.name.endswith("_like") or signature.overload == "p"
+        for tensor in tensors_in(args[ignores_first:]):
+            self.read(tensor, "the step seeds a generator, and draws with probabilities that change. Seed it only once")
+        result = op(*args, **kwargs)
+        self._store(op, result, self._constant(result))
+        return result
+
+    def _without_masks(self, name: str, x: Tensor, indices: Any, new: Tensor | None = None) -> list[Tensor | None]:
+        """Replace each mask by the positions that it has now, unless it only says where to write one value."""
+        given = tensors_in(indices)
+        if new is not None and len(given) == 1 and new.shape.numel() == 1 and indices[-1] is not None:
+            return list(indices)
+        replaced: list[Tensor | None] = []
+        for index in indices:
+            is_mask = index is not None and index.dtype in (torch.bool, torch.uint8)
+            replaced += self._computed_now(torch.where, [index], {}) if is_mask else [index]
+        return replaced
+
+    def _computed_now(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        """Return the results of an operation as constants, whose operands must then stay as they are."""
+        for tensor in tensors_in([*args, *kwargs.values()]):
+            self.read(tensor, _DYNAMIC_SHAPE)
+        result = op(*args, **kwargs)
+        copies = [tensor.clone() for tensor in tensors_in(result)]  # they may share a storage
+        for tensor in copies:
+            self.define(tensor, self._constant(tensor))
+        return copies[0] if isinstance(result, Tensor) else tuple(copies)
+
+    def _write_outs(self, op: Any, names: list[str], args: Any, kwargs: dict[str, Any]) -> Any:
+        outs = [kwargs[name] for name in names]
+        with self:
+            results = op.overloadpacket(*args, **{name: arg for name, arg in kwargs.items() if name not in names})
+            for out, result in zip(outs, tensors_in(results)):
+                out.resize_(result.shape).copy_(result)
+        return outs[0] if len(outs) == 1 else tuple(outs)
+
+    def _without_rule(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        signature = _private.signature(op)
+        if torch.Tag.dynamic_output_shape in op.tags:
+            return self._computed_now(op, args, kwargs)
+        if signature.is_in_place and hasattr(torch.ops.aten, signature.name):
+            with self:
+                return args[0].copy_(getattr(torch.ops.aten, signature.name)(*args, **kwargs))
+        is_pure = not (signature.is_mutable or op.is_view or torch.Tag.nondeterministic_seeded in op.tags)
+        if self._decomposing or not is_pure:
+            return self._decompose(op, args, kwargs)
+
+        # PyTorch's own kernel gives the results, so that the check also covers the decomposition.
+        operands, result = self.value(tensors_in([*args, *kwargs.values()])), op(*args, **kwargs)
+        reals = list(result) if isinstance(result, (list, tuple)) else [result]
+        try:
+            parts = self._decompose(op, args, kwargs)
+            arrays = self.value(parts if isinstance(parts, (list, tuple)) else [parts])
+        except Unsupported:
+            if not tensors_in(reals):
+                raise
+            is_constant = not any(self.graph.sources[x.value] for x in operands)
+            arrays = [self._instead(op, real, is_constant, operands) if tensors_in(real) else None for real in reals]
+        for real, array in zip(reals, arrays):
+            if isinstance(real, Tensor):
+                fits = array and array.size == real.numel()  # the helpers of a backward pass may differ
+                self._store(op, real, array.reshape(real.shape) if fits else self._instead(op, real, False, operands))
+        return result
+
+    def _instead(self, op: Any, real: Tensor, is_constant: bool, operands: list[Array]) -> Array:
+        what = f"the operator {op.overloadpacket}"
+        return self._constant(real) if is_constant else unsupported(self._like(real), what, *operands)
+
+    def _decompose(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        decomposition, result = _private.decomposition(op), NotImplemented
+        if decomposition and op not in self._decomposing:
+            self._decomposing.append(op)
+            try:
+                with self:
+                    result = decomposition(*args, **kwargs)
+            finally:
+                self._decomposing.pop()
+        if result is NotImplemented:
+            raise Unsupported(f"the operator {[*self._decomposing, op][0].overloadpacket}")
+        return result
+
+    # The operators that `_record` finds by their names
+
+    def _op_lift_fresh(self, op: Any, tensor: Tensor) -> Tensor:
+        """A tensor from NumPy shares the memory of its array, which the step must not change."""
+        self.has_halves |= tensor.dtype in HALVES
+        tensor = tensor.float() if tensor.dtype in HALVES else tensor.clone()
+        self.define(tensor, self._constant(tensor))
+        return tensor
+
+    def _op_local_scalar_dense(self, op: Any, tensor: Tensor) -> Any:
+        self.read(tensor)
+        return op(tensor)
+
+    def _op_equal(self, op: Any, x: Tensor, y: Tensor) -> bool:
+        with self:
+            return x.shape == y.shape and bool(torch.eq(x, y).all())
+
+    def _op_allclose(self, op: Any, *args: Any) -> bool:
+        with self:
+            return bool(torch.isclose(*args).all())
+
+    def _op_masked_select(self, op: Any, x: Tensor, mask: Tensor) -> Tensor:
+        with self:
+            x, mask = torch.broadcast_tensors(x, mask)
+            return torch.ops.aten.index(x, [mask])
+
+    def _op_pack_padded_sequence(self, op: Any, *_: Any) -> None:
+        raise Unsupported("a packed sequence", "Give the layer the padded batch, and pick the last timestep of each text")
+
+    def _op_resize(self, op: Any, tensor: Tensor, shape: Sequence[int], **options: Any) -> Tensor:
+        if tuple(tensor.shape) == tuple(shape):
+            return tensor
+        if tensor.numel():
+            raise Unsupported("resizing a tensor")
+        self.define(op(tensor, shape, **options), self._like(tensor).filled(0))
+        return tensor
+
+    def _op_as_strided(self, op: Any, tensor: Tensor, *args: Any) -> Tensor:
+        """Find each element of the result in the tensor that is no view."""
+        root = self._node(tensor)
+        while root.parent:
+            root = root.parent
+        offset, shape, strides, _ = next(f for f, node in self._nodes[tensor.untyped_storage()].items() if node is root)
+        result = op(tensor, *args)
+        memory = torch.full([tensor.untyped_storage().nbytes() // tensor.element_size()], -1)
+        memory.as_strided(shape, strides, offset).copy_(torch.arange(root.array.size).view(shape))
+        places = memory.as_strided(result.shape, result.stride(), result.storage_offset())
+        if (places < 0).any():
+            raise Unsupported("a view of memory outside its tensor")
+        self._define_view(result, root, _views.of_elements(shape, places.numpy()))
+        return result

@@ -1,0 +1,285 @@
+"""The result of a trace, and the programs that are made of it."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+import numpy as np
+import torch
+
+from dlnode._graph import _file
+from dlnode._graph._arrays import Array, concatenate, where
+from dlnode._graph._functions import POOL, Builder, Function, Op, Value
+from dlnode._graph._layouts import inverse, pick
+from dlnode._graph._prune import all_ops, pruned, substituted, used_inputs
+from dlnode._graph._state import Entry
+from dlnode.torch._nests import map_leaves
+from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._code import Place
+from dlnode.torch._trace._reach import Snapshot
+
+MOST_LOGS = 4096  # the values that the nodes report for an update
+
+FILLER = Entry("filler", "weight", "float32", (1,), None, "", False)  # since a job needs a weight
+
+
+@dataclass(eq=False)
+class Variable:
+    """A tensor that a step reads or leaves in some place. The nodes keep its axes in the order `order`."""
+
+    path: str
+    role: str
+    dtype: str
+    shape: tuple[int, ...]
+    order: list[int]
+    value: torch.Tensor | None  # before the batches that the nodes have now; None if one of these creates it
+
+    def entry(self, name: str) -> Entry:
+        return Entry(name, self.role, self.dtype, tuple(pick(self.shape, self.order)), None, self.path, False)
+
+    def stored(self, tensor: torch.Tensor | None) -> Any:
+        """Return a value as the nodes have it."""
+        if tensor is None:
+            return np.zeros(pick(self.shape, self.order), self.dtype)
+        return tensor.detach().permute(self.order).contiguous().numpy().astype(self.dtype, copy=False)
+
+    def from_stored(self, array: Any) -> torch.Tensor:
+        return torch.from_numpy(array).permute(inverse(self.order))
+
+    def tensor_in(self, snapshot: Snapshot) -> torch.Tensor | None:
+        """Return what its place holds, unless that is another variable now."""
+        tensor = snapshot.tensors.get(self.path)
+        return tensor if tensor is not None and tuple(tensor.shape) == self.shape else None
+
+
+class Guard(NamedTuple):
+    """A trace holds only while a scalar has the value that Python has got."""
+
+    value: Value
+    expected: Any
+    place: Place
+
+
+@dataclass
+class Phase:
+    """What a step does with Python's numbers, up to a step of a scheduler or to its end.
+
+    A number is given as a Value of the graph or as itself. A tuple of numbers is a tuple of these.
+    """
+
+    inputs: dict[str, list[Value]] = field(default_factory=dict)  # by the path of their place
+    guards: list[Guard] = field(default_factory=list)
+    effects: dict[str, Any] = field(default_factory=dict)  # the numbers that it leaves in some places
+    scheduler: Any = None
+    arguments: tuple[Any, ...] = ()
+
+
+class Result(NamedTuple):
+    """A tensor that a step returns."""
+
+    value: Value
+    is_number: bool  # whether the user gets it as `item` gives it
+    is_common: bool  # whether it follows from a pooled gradient
+    echo: int | None  # its index among the tensors of the batch, if it is one of them
+
+
+@dataclass(eq=False)
+class Trace:
+    """One call of a step. It stands for all batches of its form, as long as its guards hold."""
+
+    ops: list[Op]
+    reads: dict[Variable, Value]  # as stored; this and `writes` have only what matters
+    writes: dict[Variable, Value]
+    tensors: dict[int, Value]  # by their indices in the batch
+    batch_numbers: list[Value]
+    numbers: list[Value]  # those of the batch and of all phases that the nodes need
+    key: Value | None  # of its random numbers
+    violations: dict[str, Value]
+    samples: int
+
+    returned: Any  # with the tensors of the traced batch
+    results: list[Result | None]  # for each of its leaves; None for a constant
+    phases: list[Phase]
+    scalar_ops: list[Op]  # that Python computes for the phases and for the counters
+    before: Snapshot
+    after: Snapshot
+
+    overwritten: set[Variable]  # whose values it replaces or removes without reading them
+    consumed: set[Variable]  # the gradients that an optimizer has used
+    disposable: set[Variable]  # those of `writes` that cost much, and seldom matter: gradients and activations
+    optimizers: list[Any]
+    functions: list[Any]  # identifies its Python code
+
+    def __post_init__(self) -> None:
+        self.step = functools.cache(lambda dropped: Step(self, dropped))
+
+    @property
+    def logged(self) -> list[Result]:
+        return [result for result in self.results if result and result.echo is None]
+
+    @property
+    def room(self) -> int:
+        """The number of values that a batch reports. The first is 1, unless the step has failed."""
+        return 1 + sum(result.value.size for result in self.logged)
+
+    @functools.cached_property
+    def structure(self) -> str:
+        """A hash that is equal for the traces of the same code on other shapes."""
+        return _hash([(op.code, op.origin) for op in self.step(frozenset()).function.ops], self.functions)
+
+    @functools.cached_property
+    def digest(self) -> str:
+        """A hash of all that the trace does."""
+        step = self.step(frozenset())
+        parts = [[[guard[:2] for guard in p.guards], *p.effects.items(), p.arguments, [*p.inputs]] for p in self.phases]
+        leaves: list[Any] = []
+        map_leaves(leaves.append, self.returned)
+        constants = [leaf for leaf, result in zip(leaves, self.results) if not result]
+        scalars = [(op.code, op.attributes) for op in self.scalar_ops]
+        return _hash(step.digest, [variable.path for variable in step.variables], parts, constants, scalars, self.functions)
+
+    def result(self, batch: Batch, own: Sequence[float], common: Sequence[float]) -> Any:
+        """Return what the step returns for a batch, given the values that the nodes have reported."""
+        results, start = iter(self.results), 1
+
+        def leaf(traced: Any) -> Any:
+            nonlocal start
+            if not (result := next(results)):
+                return traced.clone() if isinstance(traced, torch.Tensor) else traced
+            if result.echo is not None:
+                return batch.tensors[result.echo]
+            values = (common if result.is_common else own)[start : (start := start + result.value.size)]
+            values = values if traced.is_floating_point() else np.rint(values)
+            tensor = torch.tensor(values, dtype=torch.float64, device="cpu").to(traced.dtype).view(traced.shape)
+            return tensor.item() if result.is_number else tensor
+
+        return map_leaves(leaf, self.returned)
+
+
+def _hash(*parts: Any) -> str:
+    return hashlib.sha256(repr(parts).encode()).hexdigest()
+
+
+@dataclass
+class Layout:
+    """The form of the programs of a run."""
+
+    entries: list[Entry]
+    places: Mapping[Variable, int]  # in `entries`; any other variable is a constant
+    room: int  # for the results of a batch
+    pooled: int = 1
+    kind: str = "train"
+
+
+class Step:
+    """A trace without the writes to some variables, which no later step reads."""
+
+    def __init__(self, trace: Trace, dropped: frozenset[Variable]) -> None:
+        self.trace, self.dropped = trace, dropped
+        self.writes = {variable: value for variable, value in trace.writes.items() if variable not in dropped}
+        outputs = [*self.writes.values(), *(result.value for result in trace.logged), *trace.violations.values()]
+        self.function = pruned(Function(list(trace.reads.values()), trace.ops, outputs))
+        used = used_inputs(self.function)
+        self.reads = {variable: value for i, (variable, value) in enumerate(trace.reads.items()) if i in used}
+        self.variables = list({**self.reads, **self.writes})
+
+    @property
+    def samples(self) -> int:
+        return self.trace.samples or 1
+
+    @property
+    def origins(self) -> set[str]:
+        return {op.origin for op in all_ops(self.function)}
+
+    @functools.cached_property
+    def structure(self) -> str:
+        """A hash that is equal for the same computation on other shapes."""
+        return _hash([op.code for op in self.function.ops])
+
+    @functools.cached_property
+    def digest(self) -> str:
+        return hashlib.sha256(self.alone()).hexdigest()
+
+    def own_layout(self, pooled: int = 1) -> Layout:
+        entries = [variable.entry(f"v/{index}") for index, variable in enumerate(self.variables)]
+        places = {variable: index for index, variable in enumerate(self.variables)}
+        return Layout([*entries, FILLER], places, self.trace.room, pooled)
+
+    def alone(self, pooled: int = 1) -> bytes:
+        """Return a program that has only this step's variables."""
+        return self.encode(self.own_layout(pooled))
+
+    def encode(self, layout: Layout) -> bytes:
+        b, row, results = Builder("the results"), Value("float64", ()), self.trace.logged
+        if layout.pooled == 1:
+            return self.program(layout, b.ops, {"results": _report(b, results, layout.room).value})
+        # The nodes report the mean over the batches, so each batch writes its own row.
+        rows = _report(b, results, layout.room, are_common=False).spread((layout.pooled, layout.room), [1])
+        own = where(rows.positions(0, "float64").equal(Array(b, row)), rows, 0)
+        common = _report(b, results, layout.room, are_common=True)
+        return self.program(layout, b.ops, {"results": own.value, "common": common.value}, row)
+
+    def program(
+        self,
+        layout: Layout,
+        more_ops: list[Op],
+        logs: dict[str, Value],
+        row: Value | None = None,
+        given: Mapping[Value, int] | None = None,
+    ) -> bytes:
+        """Return a program whose step takes the state and `arrays`.
+
+        `more_ops` compute the logs, and may read `row`, the number of the batch within its update. `given` has values
+        that entries of the state replace.
+        """
+        trace, b = self.trace, Builder("the batch")
+        state = [Value(entry.dtype, entry.shape) for entry in layout.entries]
+        replacements = {op.results[0]: op.args[0] for op in self.function.ops if op.code == POOL and layout.pooled == 1}
+        replacements |= {value: state[index] for value, index in (given or {}).items()}
+        for variable, value in self.reads.items():
+            index = layout.places.get(variable)
+            replacements[value] = b.constant(variable.stored(variable.value), value.dtype) if index is None else state[index]
+        vector = Value("float64", (1 + len(trace.numbers),))
+        for index, value in enumerate([row, *trace.numbers]):
+            if value:
+                replacements[value] = b.convert(b.reshape(b.slice(vector, 0, index, index + 1), ()), value.dtype)
+
+        tensors = list(trace.tensors.values()) + [Value("uint8", (1,))] * (not trace.samples)
+        inputs = [*state, *tensors, vector, *filter(None, [trace.key])]
+        written = {layout.places[variable]: value for variable, value in self.writes.items()}
+        outputs = [*(written.get(i, value) for i, value in enumerate(state)), *logs.values(), *trace.violations.values()]
+        function = pruned(substituted(Function(inputs, b.ops + self.function.ops + more_ops, outputs), replacements))
+        step = _file.FileStep(layout.kind, self.samples, list(logs), function, list(trace.violations))
+        return _file.encode(layout.entries, [step])
+
+    def arrays(self, batch: Batch, numbers: Sequence[float], row: int, key: Sequence[int]) -> list[Any]:
+        """Return the tensors that the program takes for a batch."""
+        trace = self.trace
+        tensors = list(map(batch.array, trace.tensors)) + [np.zeros(1, "uint8")] * (not trace.samples)
+        return [*tensors, np.array([row, *numbers], "float64"), *[np.array(key, "uint64")] * bool(trace.key)]
+
+
+def _report(b: Builder, results: list[Result], room: int, are_common: bool | None = None) -> Array:
+    """Return the results as one vector. With `are_common`, it has zeros in place of those of the other kind."""
+    parts = [Array(b, b.full(1, "float64", [1]))]
+    for result in results:
+        flat = Array(b, result.value).reshape([result.value.size]).astype("float64")
+        parts.append(flat if are_common in (None, result.is_common) else flat.filled(0))
+    parts.append(Array(b, b.full(0, "float64", [room - sum(part.size for part in parts)])))
+    return concatenate(parts, 0)
+
+
+def idle_program(layout: Layout, samples: int) -> bytes:
+    """Return a train step that changes nothing, for a batch of so many bytes."""
+    b, state = Builder("an idle step"), [Value(entry.dtype, entry.shape) for entry in layout.entries]
+    batch = Value("uint8", (samples,))
+    logs = {"results": b.full(1, "float64", [layout.room])}
+    if layout.pooled > 1:  # it needs a gradient
+        b.op(POOL, [b.convert(batch, "float32")], "float32", batch.shape)
+        logs = {"results": b.full(1, "float64", [layout.pooled, layout.room]), "common": logs["results"]}
+    function = Function([*state, batch], b.ops, [*state, *logs.values()])
+    return _file.encode(layout.entries, [_file.FileStep("train", samples, list(logs), function, [])])

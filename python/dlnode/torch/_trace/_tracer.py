@@ -1,0 +1,323 @@
+"""Finds the trace for each batch of a call, and does in Python what the step would do there.
+
+A trace is a function of the form of its batch and of the Python state that the step can reach. It leads to another such
+state, as when an optimizer creates its moments. So the traces are the transitions of a small state machine, which this
+module runs ahead of the nodes.
+
+A Python number is a constant of the traces until something changes it. It is then *lifted*: each batch brings it.
+Python computes the next values of such numbers, and of counters in tensors, by the scalar operations of the trace.
+"""
+
+from __future__ import annotations
+
+import collections
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import torch
+
+from dlnode._graph import _scalars
+from dlnode._graph._functions import Value
+from dlnode._refusals import TranslationError, require, warn
+from dlnode._run._pooling import Pooling
+from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
+from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._check import Check
+from dlnode.torch._trace._optimizers import POOLED_BATCHES
+from dlnode.torch._trace._reach import Moment, Scheduler, Snapshot, Watch, numbers_in
+from dlnode.torch._trace._recording import Recording, Subject
+from dlnode.torch._trace._steps import Phase, Trace, Variable
+from dlnode.torch._trace._variables import Variables
+
+_MOST_MISSES = 12  # batches of known forms in a row that each need a trace
+_MOST_TRACES = 256  # that are kept
+
+
+@dataclass
+class Experience:
+    """What a cluster knows from its earlier traces. It saves traces and checks, and changes no program."""
+
+    directory: Callable[[], Path]  # for the files of a check
+    digests: set[str] = field(default_factory=set)
+    trusted: set[str] = field(default_factory=set)  # the structures of those that two calls of a step have given
+    steady: set[str] = field(default_factory=set)  # the digests of those that have followed themselves
+    obstacles: set[str] = field(default_factory=set)  # that one call has had, which may have imported a module
+    checked: set[str] = field(default_factory=set)  # the origins of operations
+    warnings: set[str] = field(default_factory=set)
+    has_advised: bool = False  # on the speed of the source
+
+    def warn_once(self, text: str) -> None:
+        if text not in self.warnings:
+            self.warnings.add(text)
+            warn(text)
+
+
+@dataclass
+class Taken:
+    """A batch with its trace."""
+
+    batch: Batch
+    trace: Trace
+    numbers: list[float]  # for Trace.numbers
+    moment: Moment  # after its step
+
+
+class Tracer:
+    """`touching` is called before a trace uses the user's tensors."""
+
+    def __init__(
+        self, step: Callable[[Any], Any], pooling: Pooling | None, experience: Experience, touching: Callable[[], None]
+    ) -> None:
+        self.subject, self.experience, self.touching = Subject(step, pooling, Variables()), experience, touching
+        self.of_batches: set[Variable] = set()  # those that a trace has given values of its batch or of its noise
+        self.variables = self.subject.variables
+        self.names: frozenset[str] = frozenset()  # of all that the step's code may read
+        self.traces: list[Trace] = []  # all of the call, the latest last
+        self.seconds = 0.0  # that they have taken
+        self.read: set[Variable] = set()
+        self.overwritten: set[Variable] = set()
+        self.changes_batches = False  # whether the step writes to the tensors that it gets
+
+        self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by the form of the batch
+        self._misses, self._cause = 0, ""
+        self._latest: tuple[Any, Trace] | None = None  # the form and the trace of the last batch
+        self._counters: dict[Variable, Any] = {}  # the scalar variables whose values Python knows
+        self._next_counters: dict[Variable, Any] = {}  # after the running update, with None for an unknown value
+        self._row = 0  # of the next batch within its update
+
+        self.snapshot = self._update_start = self.subject.snapshot()
+        self._lift_settings()
+        self.first_moment = Moment(self.snapshot.watch(None, frozenset()), self.schedulers)
+
+    def _lift_settings(self) -> None:
+        """Rates change often, so they are inputs from the start."""
+        groups = [group for optimizer in self.snapshot.all(torch.optim.Optimizer) for group in optimizer.param_groups]
+        if self.subject.pooling:
+            for group in groups:
+                group.setdefault(POOLED_BATCHES, 0)
+            self.snapshot = self.subject.snapshot()
+        cycled = {id(group): ("betas", "momentum") if "max_momentum" in group else () for group in groups}
+        places = [place for place in self.snapshot.places.values() if id(place.container) in cycled]
+        keys = "lr", POOLED_BATCHES
+        self.subject.lifted = frozenset(p.path for p in places if p.key in (*keys, *cycled[id(p.container)]))
+        self.schedulers = self.snapshot.all(Scheduler)
+
+    @property
+    def watch(self) -> Watch:
+        return self._watch(self.snapshot)
+
+    def _watch(self, snapshot: Snapshot) -> Watch:
+        return snapshot.watch(self.names, self.subject.lifted)
+
+    def moment(self) -> Moment:
+        return Moment(self.watch, self.schedulers)
+
+    def changes(self, watch: Watch) -> tuple[Snapshot, list[str], list[str]]:
+        """Return the present state, the paths at which it differs from an earlier one, and those of new tensors."""
+        now = self.subject.snapshot()
+        later = now.watch(watch.names, watch.lifted)
+        return now, watch.changes(later), watch.replaced_tensors(later)
+
+    def take(self, batch: Batch) -> Taken:
+        self._follow_source()
+        if self._row:  # all batches of an update begin with one state
+            self._move_to(self._update_start)
+        self._update_start = self.snapshot
+        trace, numbers = self._find(batch) or self._record(batch)
+        self._latest = batch.form, trace
+        self._row = (self._row + 1) % (self.subject.pooling.batches if self.subject.pooling else 1)
+        if not self._row:
+            self._counters = {v: x for v, x in (self._counters | self._next_counters).items() if x is not None}
+            self._next_counters = {}
+        return Taken(batch, trace, numbers, self.moment())
+
+    # The Python state
+
+    def _follow_source(self) -> None:
+        """Take over what the source of the batches has changed."""
+        if not self.traces or self.watch.is_current():
+            return
+        now, changed, replaced = self.changes(self.watch)
+        if replaced:
+            raise TranslationError(f"the source of the batches replaces the tensor {replaced[0]}. Let the batch bring it")
+        others = self._lift(changed, self.snapshot, now)
+        if others:
+            self._cause = f"the source of the batches changes {others[0]}, so each batch needs a trace of its own"
+            require(not self._row, f"machines=: the source of the batches changes {others[0]} within an update")
+        self.snapshot = now
+
+    def _lift(self, paths: list[str], before: Snapshot, after: Snapshot) -> list[str]:
+        """Lift the numbers among some places that have changed. Return the other paths."""
+
+        def has_numbers(path: str) -> bool:
+            places = [snapshot.places.get(path) for snapshot in (before, after)]
+            return all(place and numbers_in(place.value) and not isinstance(place.container, tuple) for place in places)
+
+        if numbers := set(filter(has_numbers, paths)) - self.subject.lifted:
+            self.subject.lifted |= numbers
+            self._cached = collections.defaultdict(list, {form: [] for form in self._cached})
+        return [path for path in paths if path not in self.subject.lifted]
+
+    def _move_to(self, snapshot: Snapshot) -> None:
+        """Give Python another state, in which the lifted numbers keep their present values."""
+        if snapshot is self.snapshot:
+            return
+        numbers, self.snapshot = {place.path: place.get() for place in self.watch.numbers}, snapshot
+        self.watch.restore()
+        for place in self.watch.numbers:
+            place.set(numbers.get(place.path, place.value))
+
+    # Known traces
+
+    def _find(self, batch: Batch) -> tuple[Trace, list[float]] | None:
+        self._extend_steady_trace(batch)
+        signature = self.watch.signature
+        for trace, before in self._cached.get(batch.form, ()):
+            if self._watch(before).signature == signature and (numbers := self._replay(trace, batch)) is not None:
+                self._misses = 0
+                return trace, numbers
+        return None
+
+    def _extend_steady_trace(self, batch: Batch) -> None:
+        """The first batch of a call finds no gradients. Its trace holds for the next too, if it has in other calls."""
+        if not self._latest or self._latest[0] != batch.form or len(self.traces) != 1:
+            return
+        trace, known = self.traces[0], self._cached[batch.form]
+        if len(known) == 1 and self.snapshot is trace.after and trace.digest in self.experience.steady:
+            changed = self._watch(trace.before).changes(self.watch)
+            if all(path in trace.after.tensors for path in changed):
+                known.append((trace, trace.after))
+                self.overwritten |= trace.writes.keys() - trace.reads.keys()
+
+    def _replay(self, trace: Trace, batch: Batch, is_new: bool = False) -> list[float] | None:
+        """Do in Python what a trace does, and return its numbers. If a guard fails, nothing has changed."""
+        known: _scalars.Known = {x: self._counters[v] for v, x in trace.reads.items() if v in self._counters}
+        _give(known, trace.batch_numbers, batch.numbers)
+        start = self.moment() if len(trace.phases) > 1 else None
+        for phase in trace.phases:
+            for path, values in phase.inputs.items():
+                _give(known, values, numbers_in(self.snapshot.places[path].get()))
+            _scalars.evaluate(trace.scalar_ops, known)
+            failed = [guard for guard in phase.guards if known.get(guard.value) != guard.expected]
+            if failed and not is_new:
+                remedy = "Use it only in arithmetic, or let the batch bring the result"
+                self._cause = f"{failed[0].place}: the step needs the value of a number that keeps changing. {remedy}"
+                if start:
+                    start.restore(self.watch)
+                return None
+            if phase.scheduler:
+                self._apply(phase, known)
+                phase.scheduler.step(*_resolved(phase.arguments, known))
+        if is_new or self._watch(trace.after).signature != self.watch.signature:
+            self._move_to(trace.after)
+        self._apply(trace.phases[-1], known)
+        self._count(trace, known)
+        return [float(known[value]) for value in trace.numbers]
+
+    def _apply(self, phase: Phase, known: _scalars.Known) -> None:
+        for path, effect in phase.effects.items():
+            self.snapshot.places[path].set(_resolved(effect, known))
+
+    def _count(self, trace: Trace, known: _scalars.Known) -> None:
+        """In a pooled update, an optimizer's counters advance once, and others for each batch."""
+        for variable, value in trace.writes.items():
+            if value.size != 1 or self._row and variable.role == "optimizer":
+                continue
+            new, old, sofar = known.get(value), self._counters.get(variable), self._next_counters.get(variable)
+            is_sum = self._row and not any(x is None for x in (new, old, sofar)) and variable.dtype != "bool"
+            self._next_counters[variable] = sofar + (new - old) if is_sum else new
+
+    # New traces
+
+    def _record(self, batch: Batch) -> tuple[Trace, list[float]]:
+        began = time.monotonic()
+        self._misses = self._misses + 1 if batch.form in self._cached else 0
+        require(self._misses <= _MOST_MISSES, self._cause)
+        self.touching()
+        self._set_counters()
+        recording = Recording(self.subject, batch)
+        try:
+            recording.run()
+            trace = recording.trace(set(self._counters))
+            self._admit(recording, trace)
+        except BaseException:
+            recording.undo()
+            raise
+        recording.undo_in_python()
+        self.snapshot = recording.before
+        numbers = self._replay(trace, batch, is_new=True)
+        assert numbers is not None, "a new trace holds for its own batch"
+        self._remember(recording, trace)
+        self.seconds += time.monotonic() - began
+        return trace, numbers
+
+    def _set_counters(self) -> None:
+        """Give the tensors the values that the nodes will have, so that the step takes the same branches."""
+        with torch.inference_mode():
+            for variable, value in self._counters.items():
+                if variable in self.variables.written and (tensor := variable.tensor_in(self.snapshot)) is not None:
+                    tensor.data.fill_(value.item())
+
+    def _admit(self, recording: Recording, trace: Trace) -> None:
+        """Take over what a trace has found, unless it must be refused."""
+        experience = self.experience
+        require(recording.obstacle not in experience.obstacles, recording.obstacle)
+        if recording.obstacle:
+            experience.obstacles.add(recording.obstacle)
+        if recording.recorder.has_halves or recording.batch.has_halves:
+            experience.warn_once("dlnode ignores autocast, GradScaler and types of 16 bits, and trains in float32")
+        for variable, start in recording.starts.items():
+            if start.numel() == 1 and variable not in self.variables.written:
+                self._counters[variable] = variable.stored(start).flat[0]
+        self.names |= recording.observer.names
+        self.read |= trace.reads.keys()
+        self.overwritten |= trace.overwritten
+        self.of_batches |= {v for v, x in trace.writes.items() if recording.graph.sources[x] & (BATCH | RANDOM | NUMBER)}
+        self.changes_batches |= recording.changes_batch
+        self.variables.written |= trace.writes.keys()
+        self.variables.require_apart(trace.after, self.read)
+        if not (origins := trace.step(frozenset()).origins) <= experience.checked:
+            Check(recording, trace).run(experience.directory())
+            experience.checked |= origins
+
+    def _remember(self, recording: Recording, trace: Trace) -> None:
+        """Keep a trace for later batches, once another call of the step has shown that it has no hidden state."""
+        experience, form = self.experience, recording.batch.form
+        changed = self._watch(trace.before).changes(self._watch(trace.after))
+        if trace.digest in experience.digests:
+            experience.trusted.add(trace.structure)
+        experience.digests.add(trace.digest)
+        if self._latest and self._latest[0] == form and self._latest[1].digest == trace.digest and not changed:
+            experience.steady.add(trace.digest)
+        self.traces = [*self.traces[-_MOST_TRACES:], trace]
+
+        lifted, cached = self.subject.lifted, self._cached.pop(form, [])
+        others = self._lift([*changed, *trace.phases[-1].effects], trace.before, trace.after)
+        if others:
+            cause = f"the step changes {others[-1]} in Python, so each batch needs a trace of its own"
+            self._cause = f"{recording.line_of(others[-1])}: {cause}. Do that in the loop"
+        elif trace.structure not in experience.trusted:
+            remedy = "Let the batch bring what changes"
+            self._cause = f"{recording.line_of('')}: the step does something else in each call. {remedy}"
+        if lifted != self.subject.lifted:
+            cached = []
+        elif trace.structure in experience.trusted and not recording.obstacle:
+            cached.append((trace, trace.before))
+        self._cached[form] = cached[-_MOST_TRACES:]
+        if len(self._cached) > _MOST_TRACES:
+            del self._cached[next(iter(self._cached))]
+
+
+def _give(known: _scalars.Known, values: list[Value], numbers: list[Any]) -> None:
+    for value, number in zip(values, numbers):
+        known[value] = np.dtype(value.dtype).type(number)
+
+
+def _resolved(x: Any, known: _scalars.Known) -> Any:
+    if isinstance(x, tuple):
+        return tuple(_resolved(part, known) for part in x)
+    return known[x].item() if isinstance(x, Value) else x

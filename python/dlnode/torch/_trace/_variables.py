@@ -1,0 +1,64 @@
+"""The tensors that the steps of a call read and write, each known by the path of its place."""
+
+from __future__ import annotations
+
+import collections
+from typing import Any
+
+import torch
+
+from dlnode._refusals import TranslationError
+from dlnode.torch import _private
+from dlnode.torch._rules._images import kernel_order
+from dlnode.torch._trace._reach import Snapshot
+from dlnode.torch._trace._recorder import dtype_of
+from dlnode.torch._trace._steps import Variable
+
+
+class Variables:
+    def __init__(self) -> None:
+        self.all: dict[tuple[Any, ...], Variable] = {}
+        self.written: set[Variable] = set()
+        self.unnamed: list[torch.Tensor] = []  # to which no path from the step leads, as in a library's cache
+        self._kernels: set[tuple[int, ...]] = set()  # the shapes of the weights of convolutions
+
+    def learn_kernels(self, snapshot: Snapshot) -> None:
+        """A tensor with the shape of a kernel, such as its moments, is stored in the order that the products read."""
+        layers = filter(_private.is_convolution, snapshot.all(torch.nn.Module))
+        weights = [tensor for layer in layers for tensor in layer.parameters(recurse=False)]
+        weights += (tensor for tensor in snapshot.all(torch.nn.Parameter) if tensor.ndim == 4)
+        shapes = (tuple(x.shape) for x in weights if not torch.nn.parameter.is_lazy(x) and x.ndim > 2)
+        self._kernels = self._kernels or set(shapes)
+
+    def stored_order(self, tensor: torch.Tensor) -> list[int]:
+        return kernel_order(tensor.ndim) if tuple(tensor.shape) in self._kernels else list(range(tensor.ndim))
+
+    def at(self, path: str, tensor: torch.Tensor, snapshot: Snapshot, value: torch.Tensor | None = None) -> Variable:
+        """Return the variable for what a place holds. `value` is that of a new one."""
+        dtype, shape = dtype_of(tensor), tuple(tensor.shape)
+        if (path, dtype, shape) not in self.all:
+            role = "optimizer" if path in snapshot.optimizer_paths else "weight"
+            self.all[path, dtype, shape] = Variable(path, role, dtype, shape, self.stored_order(tensor), value)
+        variable = self.all[path, dtype, shape]
+        if variable.role == "weight" and tensor.requires_grad and tensor.is_leaf:
+            variable.role = "trainable"
+        return variable
+
+    def add_unnamed(self, tensor: torch.Tensor) -> str:
+        """Return the path of a tensor to which there has been none."""
+        self.unnamed.append(tensor)
+        return f"unnamed[{len(self.unnamed) - 1}]"
+
+    def require_apart(self, snapshot: Snapshot, read: set[Variable]) -> None:
+        """Refuse variables that share elements, if a step writes one and reads another."""
+        spans: dict[int, list[tuple[Variable, int, int]]] = collections.defaultdict(list)
+        for variable in self.all.values():
+            if (tensor := variable.tensor_in(snapshot)) is not None and snapshot.path_of(tensor) == variable.path:
+                first = tensor.storage_offset()
+                last = first + sum((size - 1) * stride for size, stride in zip(tensor.shape, tensor.stride()))
+                spans[id(tensor.untyped_storage())].append((variable, first, last))
+        pairs = ((one, other) for group in spans.values() for one in group for other in group if one is not other)
+        for (one, first, last), (other, start, end) in pairs:
+            if one in self.written and other in read and first <= end and start <= last:
+                remedy = "Give one of them its own memory with clone"
+                raise TranslationError(f"the step changes {one.path}, whose memory {other.path} shares. {remedy}")

@@ -1,0 +1,91 @@
+"""Notices when the user's code touches some tensors. Code that touches none of them runs at its full speed."""
+
+from __future__ import annotations
+
+import functools
+import gc
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Generic, TypeVar
+
+import torch
+
+from dlnode.torch import _private
+from dlnode.torch._trace._recorder import tensors_in
+
+T = TypeVar("T")
+
+# These say nothing about the values of a tensor.
+_HARMLESS = {
+    "shape", "dtype", "device", "layout", "ndim", "is_cuda", "is_leaf", "is_sparse", "requires_grad",
+    "size", "dim", "numel", "nelement", "element_size", "is_floating_point", "is_complex", "__len__", "__hash__",
+}  # fmt: skip
+
+_armed: dict[int, tuple[torch.Tensor, Callable[[str], None]]] = {}  # by id, with the function that gets each use
+
+
+@functools.cache
+def _armed_class(plain: type) -> type:
+    def use(cls: Any, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
+        name = getattr(function, "__name__", "")
+        is_getter = name == "__get__"
+        name = getattr(function.__self__, "__name__", "") if name in ("__get__", "__set__") else name
+        if name not in _HARMLESS or name == "requires_grad" and not is_getter:
+            for tensor in tensors_in([*args, *(kwargs or {}).values()]):
+                _trip(tensor, name)
+        with _private.ignoring_subclasses():
+            return function(*args, **kwargs or {})
+
+    def tripping(name: str) -> Any:  # these read the class of the tensor before they call any function
+        return lambda tensor, *args: getattr(_trip(tensor, name), name)(*args)
+
+    methods = {name: tripping(name) for name in ("__deepcopy__", "__reduce_ex__", "__repr__")}
+    return type(plain)(plain.__name__, (plain,), {"__torch_function__": classmethod(use), "__slots__": (), **methods})
+
+
+def _trip(tensor: torch.Tensor, name: str) -> torch.Tensor:
+    if armed := _armed.get(id(tensor)):
+        armed[1](name)
+        _disarm(tensor)
+    return tensor
+
+
+def _disarm(tensor: torch.Tensor) -> None:
+    if _armed.pop(id(tensor), None):
+        tensor.__class__ = type(tensor).__base__
+
+
+class Tripwire(Generic[T]):
+    """Calls `on_use` with the tag of a tensor and the name of a function, before that is first applied to it."""
+
+    def __init__(self, on_use: Callable[[T, str], None]) -> None:
+        self.on_use = on_use
+        self._tensors: dict[int, tuple[torch.Tensor, T]] = {}
+        self.is_armed = False  # whether all of them are
+
+    def add(self, tensors: Iterable[tuple[torch.Tensor, T]]) -> None:
+        self._tensors.update({id(tensor): (tensor, tag) for tensor, tag in tensors})
+        self.is_armed = False
+
+    def add_aliases(self, tags: Mapping[int, T]) -> None:
+        """Add all tensors that have one of some storages, as those of an earlier state_dict do."""
+        kinds = torch.Tensor, torch.nn.Parameter
+        dense = (x for x in gc.get_objects() if type(x) in kinds and x.layout == torch.strided and x.is_cpu)
+        self.add((x, tags[id(x.untyped_storage())]) for x in dense if id(x.untyped_storage()) in tags)
+
+    def arm(self) -> None:
+        if self.is_armed:
+            return
+        for key, (tensor, tag) in self._tensors.items():
+            if key not in _armed:
+                _armed[key] = tensor, functools.partial(self._use, tag)
+                tensor.__class__ = _armed_class(type(tensor))
+        self.is_armed = True
+
+    def _use(self, tag: T, name: str) -> None:
+        self.is_armed = False
+        self.on_use(tag, name)
+
+    def disarm(self) -> None:
+        self.is_armed = False
+        for tensor, _ in self._tensors.values():
+            _disarm(tensor)

@@ -1,0 +1,115 @@
+"""Reads the batches of a call ahead of the nodes, and groups them into updates."""
+
+from __future__ import annotations
+
+import collections
+import time
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+import torch
+
+from dlnode._data._waits import Reminder
+from dlnode._refusals import require
+from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._steps import Step, Variable
+from dlnode.torch._trace._tracer import Taken, Tracer
+
+
+@dataclass
+class Update:
+    """The batches that the nodes take from one state: one, or several with `machines=`."""
+
+    batches: list[Taken]
+    first: int  # the number of its first batch within the call
+    dropped: frozenset[Variable] = frozenset()  # that its steps write, and that the nodes need not keep
+
+    @property
+    def steps(self) -> list[Step]:
+        return [taken.trace.step(self.dropped) for taken in self.batches]
+
+    @property
+    def bytes(self) -> int:
+        return sum(tensor.nbytes for taken in self.batches for tensor in taken.batch.tensors)
+
+
+class Updates:
+    """An error of the source or of a trace ends the updates, and waits in `error` until those before it are done.
+
+    `reading` surrounds the code of the source.
+    """
+
+    def __init__(
+        self, tracer: Tracer, source: Iterable[Any], axis: int, is_training: bool, reading: Callable[[], Any]
+    ) -> None:
+        self.tracer, self.source, self.axis, self.is_training, self.reading = tracer, source, axis, is_training, reading
+        self.error: Exception | None = None
+        self.count = 0  # of the batches that were read
+        self.samples, self.seconds = 0, 0.0  # in these, and the time for them without that of the traces
+        self.seed: int | None = None  # of the random numbers of the call, once a step has drawn any
+        self.reminder = Reminder()
+        self._ready: collections.deque[Update] = collections.deque()
+        self._complete = self._with_dropped(self._grouped())
+
+    def peek(self, count: int) -> list[Update]:
+        """Return the next updates, of which there are fewer only at the end."""
+        while len(self._ready) < count and (update := next(self._complete, None)):
+            self._ready.append(update)
+        return list(self._ready)[:count]
+
+    def pop(self) -> Update:
+        return self._ready.popleft()
+
+    def _with_dropped(self, updates: Iterator[Update]) -> Iterator[Update]:
+        """Only the next update shows which of the gradients and activations that one leaves will be read."""
+        update = next(updates, None)
+        while update:
+            following = next(updates, None)
+            traces = {taken.trace for taken in update.batches}
+            if not self.is_training:
+                dropped = set().union(*(trace.writes for trace in traces))
+            else:
+                consumed = set().union(*(trace.consumed for trace in traces))
+                unread = (self.tracer.overwritten | consumed) - self.tracer.read
+                dropped = set().union(*(trace.disposable for trace in traces))
+                dropped &= following.batches[0].trace.overwritten | unread if following else unread
+            update.dropped = frozenset(dropped)
+            yield update
+            update = following
+
+    def _grouped(self) -> Iterator[Update]:
+        pooling, batches = self.tracer.subject.pooling, []
+        try:
+            for taken in self._taken():
+                remedy = "Remove the accumulation, or machines="
+                is_alike = not batches or taken.trace.writes.keys() == batches[0].trace.writes.keys()
+                require(is_alike, f"machines=: the batches of an update make the step change other tensors. {remedy}")
+                batches.append(taken)
+                self.count += 1
+                if not pooling or len(batches) == pooling.batches:
+                    yield Update(batches, self.count - len(batches))
+                    batches = []
+        except Exception as error:
+            self.error = error
+        if batches:
+            yield Update(batches, self.count - len(batches))
+
+    def _taken(self) -> Iterator[Taken]:
+        tracer, items, end = self.tracer, self.reminder.watching("the call", self.source), object()
+        while True:
+            began, traced = time.monotonic(), tracer.seconds
+            with self.reading():
+                item = next(items, end)
+                if item is end:
+                    return
+                batch = Batch(item, self.axis)
+            taken = tracer.take(batch)
+            remedy = "Write x = x - mean in place of x -= mean"
+            is_kept = tracer.changes_batches and isinstance(self.source, (list, tuple))
+            require(not is_kept, f"the step changes a tensor of its batch in place, which the list keeps. {remedy}")
+            if taken.trace.key and self.seed is None:
+                self.seed = int(torch.randint(2**62, (), device="cpu"))
+            self.samples += taken.trace.samples
+            self.seconds += time.monotonic() - began - (tracer.seconds - traced)
+            yield taken
