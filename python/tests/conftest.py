@@ -61,6 +61,5 @@ def interruptible():
 
 @pytest.fixture(autouse=True)
 def seeded():
-    import keras
-
-    keras.utils.set_random_seed(1)
+    if keras := sys.modules.get("keras"):
+        keras.utils.set_random_seed(1)

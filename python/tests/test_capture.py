@@ -377,8 +377,8 @@ def test_strings_are_refused() -> None:
 
 def test_another_backend_is_told_which_would_work(monkeypatch: pytest.MonkeyPatch) -> None:
     model, batch = regression()
-    monkeypatch.setattr(keras.backend, "backend", lambda: "torch")
-    with pytest.raises(TranslationError, match="backend torch.*KERAS_BACKEND=jax or KERAS_BACKEND=tensorflow"):
+    monkeypatch.setattr(keras.backend, "backend", lambda: "numpy")
+    with pytest.raises(TranslationError, match="backend numpy.*KERAS_BACKEND to jax, tensorflow or torch"):
         capture(model, batch)
 
 

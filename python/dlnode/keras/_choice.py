@@ -20,6 +20,7 @@ from dlnode.keras._data._batches import for_layers
 from dlnode.keras._objects import describe
 from dlnode.keras._table import _differences, _plan
 from dlnode.keras._table._job import runs_in_keras, translate
+from dlnode.keras._traced._capture import BACKENDS, OTHER_BACKEND
 from dlnode.keras._traced._job import Tracing
 from dlnode.keras._versions import Rules
 
@@ -175,10 +176,10 @@ def _raise(request: Request, refusals: Refusals) -> None:
 
 
 def can_trace() -> bool:
-    return keras.backend.backend() in ("jax", "tensorflow")
+    return keras.backend.backend() in BACKENDS
 
 
 def why_no_tracing() -> list[str]:
     """Return what an error adds to the obstacles of the table, if the step cannot be traced."""
     cause = f"dlnode could trace such a step, but not with the backend {keras.backend.backend()}"
-    return [f"{cause}. If the model's own code uses only keras.ops, set KERAS_BACKEND=jax or KERAS_BACKEND=tensorflow"]
+    return [f"{cause}. {OTHER_BACKEND}"]

@@ -36,7 +36,7 @@ class Cluster(Options):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        _require_supported_release()
+        require_supported_release()
         self._session: _Session | None = None
         self.model_sha256 = ""
 
@@ -146,7 +146,7 @@ class _Session:
             warn(f"{cause}, and those of a call never were. Loop over them, or call list", RuntimeWarning)
 
 
-def _require_supported_release() -> None:
+def require_supported_release() -> None:
     def numbers(version: str) -> list[int]:
         return list(map(int, version.split(".")[:2]))
 

@@ -237,7 +237,7 @@ class Jobs:
         nodes = Nodes(run, form, self.options)
         nodes.digests = [demand.digests.get(variable) for variable in demand.variables]
         if demand.is_training:
-            for note in plan["notes"]:
+            for note in plan["notes"] if self.pooling or self.options.placement.size > 1 else ():
                 self._say_once(note)
             self._say_once(_gain.disappointment(plan, run.path, self.options.placement, pooled))
         return nodes

@@ -94,6 +94,7 @@ class Nodes:
         self._programs: dict[Any, bytes] = {}  # of the running epoch and of the one before it
         self._steps: dict[Step, bytes] = {}  # of the running epoch
         self._is_open = False
+        self._earlier = 0  # the batches that an earlier process has sent
         self._reported = 0  # the batches that the nodes are known to have passed
         self._state: Path | None = None  # at the end of the running epoch
 
@@ -128,6 +129,7 @@ class Nodes:
         form, self.journal, self._is_open = self.form, journal, True
         self.layout = Layout(form.entries, places, form.room, form.pooled, "train" if is_training else "test")
         self.sent = self.shown = self._reported = 0
+        self._earlier = self.writer.position.batches - journal.first_batch
         self._steps, self._state = {}, None
         if not is_training:  # an epoch must begin with a train step
             program = as_text(idle_program(self.layout, form.size))
@@ -141,7 +143,7 @@ class Nodes:
         for row, (taken, step) in enumerate(zip(update.batches, update.steps)):
             arrays = step.arrays(taken.batch, taken.numbers, row, [seed or 0, 0, (update.first + row) << 32])
             flags = Flags.IS_LAST * (is_last and taken is update.batches[-1]) | Flags.VALIDATES * (not is_training)
-            self._append(arrays, step.samples, self._program(step), flags, self.sent)
+            self._append(arrays, step.samples, self._program(step), flags)
             self.sent += 1
         if is_last and is_training and self.writer.position.epoch == self.journal.epoch:
             self.writer.append(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
@@ -156,22 +158,17 @@ class Nodes:
             self._steps[step] = self._programs[key]
         return self._steps[step]
 
-    def _append(self, arrays: list[Any], samples: int, program: bytes, flags: int, index: int | None = None) -> None:
-        own = b"" if program == self._main and not flags & Flags.VALIDATES else program
+    def _append(self, arrays: list[Any], samples: int, program: bytes, flags: int) -> None:
+        own = b"" if program == self._main else program
         part = samples if self.form.pooled > 1 else self.form.microbatch
         batch = Tensors(arrays, samples, own, is_for_step=True).divided(part, self._hashing.map)
-        if index is not None:
-            journal, digest = self.journal, hash_of([batch.part_hashes, bytes([flags])])
-            if journal.first_batch + index < self.writer.position.batches:
-                self._require_same(index, digest)
-                return
-            journal.note_batch(index, digest)
-        self.writer.append(batch, flags)
-
-    def _require_same(self, index: int, digest: bytes) -> None:
-        if not self.same_data and self.journal.batches[index : index + 1] not in ([], [digest]):
+        digest = hash_of([batch.part_hashes, bytes([flags])])
+        if self.sent >= self._earlier:
+            self.journal.note_batch(self.sent, digest)
+            self.writer.append(batch, flags)
+        elif not self.same_data and self.journal.batches[self.sent : self.sent + 1] not in ([], [digest]):
             remedy = "To resume that call all the same, pass same_data=True. To begin anew, choose another dir"
-            raise ValueError(f"batch {index} differs from the one that {self.run.path} has trained on. {remedy}")
+            raise ValueError(f"batch {self.sent} differs from the one that {self.run.path} has trained on. {remedy}")
 
     @property
     def is_full(self) -> bool:
@@ -182,7 +179,7 @@ class Nodes:
 
     def values(self, end: int) -> list[float] | None:
         """Wait for what the nodes report for an update. Return None if that was lost with a node, in an evaluation."""
-        while end not in self.journal.results and self._reported < end:
+        while end not in self.journal.results and self._reported < end and not self._state:
             self.wait()
         values = self.journal.results.pop(end, None)
         if values is None and self.layout.kind == "train":
@@ -228,7 +225,7 @@ class Nodes:
         if _checkpoints.manifest(path)["epoch"] < self.journal.epoch:  # a killed process has left it
             self.states.keep_epoch(path)
         else:
-            self._state, self._reported = path, math.inf  # type: ignore[assignment]
+            self._state = path
 
     # States
 

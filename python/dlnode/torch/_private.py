@@ -107,6 +107,13 @@ def _stated_causality(_: Any, mask: Any, is_causal: bool | None = None, size: in
     return is_causal is True
 
 
+def mark_as_stepped(optimizers: list[Any]) -> None:
+    """A scheduler warns if it steps before its optimizer has."""
+    for optimizer in optimizers:
+        if not getattr(optimizer, "_opt_called", False):
+            optimizer._opt_called = True
+
+
 def disabled(thing: Any) -> contextlib.AbstractContextManager[None]:
     """Turn off an instance of autocast or GradScaler."""
     return wrapped(thing, "_enabled", lambda _: False)

@@ -8,7 +8,8 @@ Begin with _job, which has these parts:
     _front, _batches          the leading lookups, which Keras runs; a batch as a step takes it
     _capture                  the program, from these parts:
       _step                     what a backend traces; _origins marks the layers, losses and metrics in it
-      _jax, _tensorflow/        the backends; _crop replaces what XLA cannot compile in either
+      _jax, _tensorflow/        the backends with HLO; _crop replaces what XLA cannot compile in either
+      _torch                    the backend with the recorder of dlnode.torch
       _lower                    one step as a function of the format
       _pooled                   the marks and the scaled rates for machines=
       _effects                  Python code that draws random numbers, or differs from call to call

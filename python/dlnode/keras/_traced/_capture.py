@@ -27,6 +27,9 @@ from dlnode.keras._traced._step import Backend, Front, Step
 
 Batch = Sequence[Any]  # x, y and sample_weight: each is None, an array, or a nested structure of arrays
 
+BACKENDS = {"jax": "_jax", "tensorflow": "_tensorflow._backend", "torch": "_torch"}  # with their modules
+OTHER_BACKEND = "If the model's own code uses only keras.ops, set KERAS_BACKEND to jax, tensorflow or torch"
+
 
 def capture(
     model: Any,
@@ -158,13 +161,9 @@ class Captured:
 
 def _backend() -> Backend:
     name = keras.backend.backend()
-    if name not in ("jax", "tensorflow"):
-        raise TranslationError(
-            f"a step cannot be traced with the backend {name}. If the model's own code uses only keras.ops, "
-            "set KERAS_BACKEND=jax or KERAS_BACKEND=tensorflow"
-        )
-    module = "_jax" if name == "jax" else "_tensorflow._backend"
-    return cast(Backend, importlib.import_module(f"{__package__}.{module}"))
+    if name not in BACKENDS:
+        raise TranslationError(f"a step cannot be traced with the backend {name}. {OTHER_BACKEND}")
+    return cast(Backend, importlib.import_module(f"{__package__}.{BACKENDS[name]}"))
 
 
 def _data(batch: Batch) -> Any:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Callable
 from typing import Any
 
@@ -16,7 +17,7 @@ from dlnode._refusals import TranslationError
 from dlnode.keras._jax_reference import as_function
 from dlnode.keras._private import build as build_symbolically
 from dlnode.keras._traced import _crop, _private
-from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs
+from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs, from_hlo
 
 STEP_ERRORS = ()
 
@@ -72,7 +73,8 @@ def trace(step: Step) -> Trace:
         if len(pure.touched) == len(variables):
             hlo = traced.lower().compiler_ir("hlo").as_serialized_hlo_module_proto()
             _refuse_callbacks(step, hlo)
-            return Trace(hlo, variables, pure.logs, _DIALECT if step.follows_kernels else Dialect(), traced=traced)
+            convert = functools.partial(from_hlo, step, hlo, _DIALECT if step.follows_kernels else Dialect())
+            return Trace(variables, pure.logs, convert, traced=traced)
         variables = pure.touched
 
 

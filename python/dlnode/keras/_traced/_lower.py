@@ -17,8 +17,6 @@ from dlnode._graph._functions import UNSUPPORTED, Function, Op, Value
 from dlnode._graph._loops import bound_loops
 from dlnode._graph._prune import all_ops, pruned, used_inputs
 from dlnode._graph._state import Held
-from dlnode._graph.hlo._convert import Converter
-from dlnode._graph.hlo._module import Module
 from dlnode._refusals import TranslationError, first_sentence, require
 from dlnode.keras._traced._state import State
 from dlnode.keras._traced._step import Backend, Step, Trace
@@ -84,8 +82,8 @@ def lower(backend: Backend, step: Step) -> Lowered:
     for variable in trace.variables:
         reason = f"the variable {variable.name} is complex. Keep its real and imaginary parts in two variables"
         require("complex" not in str(variable.dtype), f"{step.method}: {reason}")
-    converter = Converter(Module(trace.hlo), step.origins.of, trace.dialect)
-    entry, violations = converter.entry()
+    assert trace.convert, "it is new"
+    entry, violations, has_half_types = trace.convert()
 
     shapes = [tuple(tensor.shape) for tensor in [*trace.variables, *step.tensors]]
     inputs = len(shapes)
@@ -102,8 +100,9 @@ def lower(backend: Backend, step: Step) -> Lowered:
     require(used_inputs(function).isdisjoint(unnamed), f"{step.method}: it uses a resource that is not a variable")
     function.inputs = [*entry.inputs[:inputs], entry.inputs[-1]]
 
-    is_mixed_precision = step.is_mixed_precision or converter.has_half_types
-    return Lowered(step, trace._replace(hlo=b""), function, list(violations), is_mixed_precision, bound_loops(function))
+    is_mixed_precision = step.is_mixed_precision or has_half_types
+    trace = trace._replace(convert=None)
+    return Lowered(step, trace, function, list(violations), is_mixed_precision, bound_loops(function))
 
 
 def _refusal(op: Op, step: Step) -> str:

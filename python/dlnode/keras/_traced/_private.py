@@ -1,6 +1,6 @@
 """All uses that tracing makes of the private names of Keras and its backends. A test keeps them out of other modules.
 
-A function imports its backend itself, since only one of TensorFlow and JAX may be installed.
+A function imports its backend itself, since only one of TensorFlow, JAX and PyTorch may be installed.
 """
 
 from __future__ import annotations
@@ -124,6 +124,42 @@ def record_shardings(model: Any) -> None:
 def jax_trace() -> Any:
     """Return an object that compares equal only within the same transformation, loop body or branch of JAX."""
     return importlib.import_module("jax._src.core").get_opaque_trace_state(convention=None)
+
+
+# PyTorch
+
+
+def intercepted_generators(replacement: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
+    """Intercept the function that gives each operation of keras.random its torch.Generator."""
+    return intercepted(importlib.import_module("keras.src.backend.torch.random"), "torch_seed_generator", replacement)
+
+
+def draw_seed(seed: Any) -> Any:
+    """Return the two integers of a seed. A SeedGenerator advances."""
+    return importlib.import_module("keras.src.random.seed_generator").draw_seed(seed)
+
+
+@contextlib.contextmanager
+def intercepted_conditions(replacement: Callable[..., Any]) -> Iterator[None]:
+    """Intercept the function behind keras.ops.cond, under both of its names."""
+    backend = importlib.import_module("keras.src.backend")
+    with intercepted(getattr(backend, "ops", backend).core, "cond", replacement), intercepted(backend, "cond", replacement):
+        yield
+
+
+@contextlib.contextmanager
+def calls_of(base: Any, name: str) -> Iterator[list[Any]]:
+    """List the objects whose method or property the block calls."""
+    objects: dict[int, Any] = {}
+    listed: list[Any] = []
+
+    def note(original: Callable[..., Any], thing: Any, *args: Any, **kwargs: Any) -> Any:
+        if id(thing) not in objects:
+            listed.append(objects.setdefault(id(thing), thing))
+        return original(thing, *args, **kwargs)
+
+    with intercepted_in_subclasses(base, name, note):
+        yield listed
 
 
 # TensorFlow

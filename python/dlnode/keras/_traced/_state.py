@@ -74,7 +74,7 @@ class State:
 
     def _dtype(self, variable: Any) -> str:
         held = _private.held_value(variable) if isinstance(variable, keras.Variable) else variable
-        return str(held.dtype.name)
+        return str(getattr(held.dtype, "name", held.dtype)).removeprefix("torch.")
 
     def _reset_values(self, variables: list[Any]) -> list[tuple[Any, Any]]:
         """Return the variables that `reset_metrics` sets, with those values. It may skip some, and set foreign ones."""

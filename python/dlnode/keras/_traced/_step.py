@@ -1,4 +1,4 @@
-"""What the two backends have in common: the step that they trace, and their result."""
+"""What the backends have in common: the step that they trace, and their result."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from typing import Any, NamedTuple, Protocol
 
 import keras
 
+from dlnode._graph._functions import Function, Value
+from dlnode._graph.hlo._convert import Converter
 from dlnode._graph.hlo._dialect import Dialect
+from dlnode._graph.hlo._module import Module
 from dlnode._refusals import require
 from dlnode.keras._private import is_built_in
 from dlnode.keras._traced import _private
@@ -111,16 +114,28 @@ def flat_logs(logs: Any) -> Logs:
     return flat
 
 
-class Trace(NamedTuple):
-    """A step in HLO: (variables..., batch tensors...) → (variables..., logs...).
+class Conversion(NamedTuple):
+    """A step in the format: (variables..., batch tensors..., key) → (variables..., logs..., key).
 
-    More parameters and results may follow these. Nothing needs them.
+    More inputs and outputs may precede the keys. Nothing needs them.
     """
 
-    hlo: bytes
+    function: Function
+    violations: dict[str, Value]  # by their messages
+    has_half_types: bool
+
+
+def from_hlo(step: Step, hlo: bytes, dialect: Dialect) -> Conversion:
+    converter = Converter(Module(hlo), step.origins.of, dialect)
+    return Conversion(*converter.entry(), converter.has_half_types)
+
+
+class Trace(NamedTuple):
+    """A step as its backend has traced it."""
+
     variables: list[Any]  # as Backend.identity returns them
     logs: list[str]
-    dialect: Dialect
+    convert: Callable[[], Conversion] | None  # None once it is converted
     unrepeatable: str | None = None  # the origin of an operation for which the framework draws other random numbers
     traced: Any = None  # of JAX, from which the check runs the step
 
@@ -146,7 +161,7 @@ class Backend(Protocol):
         """Return a gradient of the same form, sparse or not, which repeats an array along its last axis."""
 
     def barrier(self, tensors: list[Any]) -> list[Any]:
-        """Return some tensors through an optimization barrier of HLO."""
+        """Return some tensors through a barrier, which marks them as pooled within POOL_SCOPE."""
 
     def context(self) -> Any:
         """Return an object that compares equal only within the same function, loop body or branch of a trace."""

@@ -69,15 +69,21 @@ class Place(NamedTuple):
 
     users: Line
     acting: Line
+    variables: dict[str, Any]  # the global ones of that line
 
     @staticmethod
     def here() -> Place:
         own = _DLNODE, os.path.join(_TORCH, "overrides"), os.path.join(_TORCH, "_"), os.path.join(_TORCH, "utils", "_")
         acting = next(frame for frame in _frames() if not frame.f_code.co_filename.startswith(own))
-        return Place(users_line(), _line(acting))
+        return Place(users_line(), _line(acting), acting.f_globals)
 
     def __str__(self) -> str:
         return self.users.quoted + ("" if self.acting == self.users else f" (in {self.acting.quoted})")
+
+    @property
+    def converting_module(self) -> dict[str, Any] | None:
+        """The global variables of the acting line, if that calls `float` or `int`."""
+        return self.variables if re.search(r"(?<![\w.])(float|int)\(", linecache.getline(*self.acting)) else None
 
     @property
     def is_check(self) -> bool:

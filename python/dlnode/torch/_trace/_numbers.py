@@ -31,6 +31,9 @@ class Number(torch.Tensor):
     def __hash__(self) -> int:
         return hash(self.tolist())
 
+    def __format__(self, specification: str) -> str:
+        return format(self.as_subclass(torch.Tensor), specification)
+
     def __array_ufunc__(self, function: Any, method: str, *operands: Any, **options: Any) -> Any:
         same = getattr(torch, _OF_NUMPY.get(function.__name__, function.__name__), None)
         if same and method == "__call__" and not options and _are_numbers(operands):
@@ -109,6 +112,33 @@ def _choice(own: Callable[..., Any], built_in: Callable[..., Any]) -> Callable[.
         return compute(own, *operands) if has_number and len(operands) == 2 else built_in(*operands)
 
     return choose
+
+
+class _Conversion(type):
+    """The type of a stand-in for `float` or `int`, whose call turns a tensor into a number without its value."""
+
+    def __call__(cls, *args: Any, **options: Any) -> Any:
+        if len(args) != 1 or not isinstance(args[0], torch.Tensor):
+            return cls.__bases__[0](*args, **options)
+        return compute(lambda x: x.to(torch.float64 if issubclass(cls, float) else torch.int64, copy=True), of(args[0]))
+
+    def __instancecheck__(cls, thing: Any) -> bool:
+        return isinstance(thing, cls.__bases__[0])
+
+
+_CONVERSIONS = {kind.__name__: _Conversion(kind.__name__, (kind,), {}) for kind in (float, int)}
+
+
+@contextlib.contextmanager
+def converting(variables: dict[str, Any]) -> Iterator[None]:
+    """Let `float(loss)` work like `loss.item()` in the module with some global variables."""
+    added = {name: stand_in for name, stand_in in _CONVERSIONS.items() if name not in variables}
+    variables.update(added)
+    try:
+        yield
+    finally:
+        for name in added:
+            del variables[name]
 
 
 @contextlib.contextmanager

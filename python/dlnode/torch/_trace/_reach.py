@@ -370,7 +370,8 @@ class Watch:
     def changes(self, later: Watch) -> list[str]:
         """Return the paths at which a later part has another description."""
         paths = {**self.descriptions, **later.descriptions}
-        return [path for path in paths if self.descriptions.get(path) != later.descriptions.get(path)]
+        changed = [path for path in paths if self.descriptions.get(path) != later.descriptions.get(path)]
+        return sorted(changed, key=len)
 
     def replaced_tensors(self, later: Watch) -> list[str]:
         tensors = self.snapshot.tensors.items()

@@ -7,7 +7,7 @@ import functools
 import pickle
 import random
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 import numpy as np
@@ -44,6 +44,7 @@ class Subject:
     pooling: Pooling | None
     variables: Variables
     lifted: frozenset[str] = frozenset()  # the paths of the Python numbers that are inputs, and not constants
+    converting: list[dict[str, Any]] = field(default_factory=list)  # the modules that apply `float` or `int` to tensors
 
     def snapshot(self) -> Snapshot:
         return Snapshot({"step": self.step, "unnamed": self.variables.unnamed})
@@ -93,7 +94,11 @@ class Recording:
         argument, generators = map_leaves(self._argument, self.batch.nest), _global_generators()
         functions = _functions.Functions(self.recorder, self._momentum)
         self._begin_phase()
-        with self.optimizers.watching(parameters, self.before.all(torch.amp.GradScaler)), self._schedulers():
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(self.optimizers.watching(parameters, self.before.all(torch.amp.GradScaler)))
+            stack.enter_context(self._schedulers())
+            for variables in self.subject.converting:
+                stack.enter_context(_numbers.converting(variables))
             with _functions.recording(functions), self.observer.observing():
                 self.returned = self.subject.step(argument)
         self._end_phase()
@@ -104,6 +109,14 @@ class Recording:
         if moved:
             remedy = "Do that where the batches are made, or draw with PyTorch's functions"
             self.obstacle = f"{self.line_of(moved[0])}: the step advances or changes {moved[0]} in Python. {remedy}"
+
+    def find_conversions(self) -> bool:
+        """Report whether another recording could avoid a read of this one. `float` must return a real number."""
+        known, count = self.subject.converting, len(self.subject.converting)
+        for read in self.recorder.reads:
+            if (variables := read.place.converting_module) and not any(variables is other for other in known):
+                known.append(variables)
+        return len(known) > count
 
     def line_of(self, path: str) -> str:
         return line_of(path, self.observer.codes, self.subject.step)

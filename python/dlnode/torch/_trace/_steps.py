@@ -135,7 +135,7 @@ class Trace:
     def digest(self) -> str:
         """A hash of all that the trace does."""
         step = self.step(frozenset())
-        parts = [[[guard[:2] for guard in p.guards], *p.effects.items(), p.arguments, [*p.inputs]] for p in self.phases]
+        parts = [[[(guard.value, guard.expected) for guard in p.guards], *p.effects.items(), p.arguments, [*p.inputs]] for p in self.phases]
         leaves: list[Any] = []
         map_leaves(leaves.append, self.returned)
         constants = [leaf for leaf, result in zip(leaves, self.results) if not result]

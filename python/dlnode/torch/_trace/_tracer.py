@@ -24,6 +24,7 @@ from dlnode._graph import _scalars
 from dlnode._graph._functions import Value
 from dlnode._refusals import TranslationError, require, warn
 from dlnode._run._pooling import Pooling
+from dlnode.torch import _private
 from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._check import Check
@@ -160,7 +161,8 @@ class Tracer:
         if numbers := set(filter(has_numbers, paths)) - self.subject.lifted:
             self.subject.lifted |= numbers
             self._cached = collections.defaultdict(list, {form: [] for form in self._cached})
-        return [path for path in paths if path not in self.subject.lifted]
+        others = [path for path in paths if path not in self.subject.lifted]
+        return sorted(others, key=lambda path: path in after.places)  # a length names the container itself
 
     def _move_to(self, snapshot: Snapshot) -> None:
         """Give Python another state, in which the lifted numbers keep their present values."""
@@ -211,6 +213,7 @@ class Tracer:
                 return None
             if phase.scheduler:
                 self._apply(phase, known)
+                _private.mark_as_stepped(trace.optimizers)
                 phase.scheduler.step(*_resolved(phase.arguments, known))
         if is_new or self._watch(trace.after).signature != self.watch.signature:
             self._move_to(trace.after)
@@ -242,6 +245,10 @@ class Tracer:
         recording = Recording(self.subject, batch)
         try:
             recording.run()
+            if recording.find_conversions():
+                recording.undo()
+                recording = Recording(self.subject, batch)
+                recording.run()
             trace = recording.trace(set(self._counters))
             self._admit(recording, trace)
         except BaseException:
@@ -298,8 +305,8 @@ class Tracer:
         lifted, cached = self.subject.lifted, self._cached.pop(form, [])
         others = self._lift([*changed, *trace.phases[-1].effects], trace.before, trace.after)
         if others:
-            cause = f"the step changes {others[-1]} in Python, so each batch needs a trace of its own"
-            self._cause = f"{recording.line_of(others[-1])}: {cause}. Do that in the loop"
+            cause = f"the step changes {others[0]} in Python, so each batch needs a trace of its own"
+            self._cause = f"{recording.line_of(others[0])}: {cause}. Do that in the loop"
         elif trace.structure not in experience.trusted:
             remedy = "Let the batch bring what changes"
             self._cause = f"{recording.line_of('')}: the step does something else in each call. {remedy}"

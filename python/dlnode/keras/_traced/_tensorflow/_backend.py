@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import re
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -14,7 +15,7 @@ from dlnode._refusals import TranslationError, first_sentence
 from dlnode.keras._objects import runs_eagerly
 from dlnode.keras._private import is_built_in
 from dlnode.keras._traced import _crop, _private
-from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs
+from dlnode.keras._traced._step import Logs, Runnable, Step, Trace, flat_logs, from_hlo
 from dlnode.keras._traced._tensorflow import (
     _assertions,
     _corrections,
@@ -145,7 +146,8 @@ def _compiled(step: Step, function: Any, logs: list[str], dialect: Dialect) -> T
         raise TranslationError(*_compiler_obstacles(step, str(error))) from error
     is_compiled = _is_compiled(step)
     unrepeatable = (op for op in _operations(function.graph) if _noise.is_unrepeatable(op, is_compiled))
-    return Trace(hlo, variables, logs, dialect, next((step.origins.of(op.name) for op in unrepeatable), None))
+    convert = functools.partial(from_hlo, step, hlo, dialect)
+    return Trace(variables, logs, convert, next((step.origins.of(op.name) for op in unrepeatable), None))
 
 
 def runnable(step: Step, trace: Trace) -> Runnable:

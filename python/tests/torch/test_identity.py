@@ -1,0 +1,106 @@
+"""A call gives the same bits on any nodes, in any run, and after any failure."""
+
+from __future__ import annotations
+
+import io
+import itertools
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+import torch
+from dlnode.torch import Cluster, _nodes
+from loops import Trainer, batches, network, seed
+from torch import nn
+
+BATCHES = 150  # more than are read ahead
+
+
+def noisy_trainer() -> Trainer:
+    seed()
+    model = nn.Sequential(nn.Linear(6, 64), nn.Dropout(), nn.Linear(64, 6), *network())
+    return Trainer(model, torch.optim.AdamW(model.parameters()))
+
+
+def second_epoch(own: Trainer, cluster: Cluster) -> tuple[list[float], str]:
+    torch.manual_seed(2)
+    return [loss.item() for loss in cluster.train(own.step, batches(BATCHES))], cluster.model_sha256
+
+
+@pytest.mark.parametrize("options", [{"microbatch": 2}, {"machines": 3, "link": "1Mbit"}], ids=["exact", "quantized"])
+def test_a_script_that_restarts_from_its_own_checkpoint_gets_the_same_bits(options: Any, capsys: Any) -> None:
+    own = noisy_trainer()
+    with Cluster(**options) as cluster:
+        list(cluster.train(own.step, batches()))
+        torch.save([own.model.state_dict(), own.optimizer.state_dict()], file := io.BytesIO())
+        list(cluster.evaluate(lambda batch: own.model[0](batch[0]).sum(), batches(2, 100)))
+        wanted = second_epoch(own, cluster)
+    assert ("rounded to 4 bits" in capsys.readouterr().err) == ("link" in options)
+
+    own = noisy_trainer()
+    for part, state in zip((own.model, own.optimizer), torch.load(io.BytesIO(file.getvalue()))):
+        part.load_state_dict(state)
+    with Cluster(nodes=2, flags=["--no-standby", "--min-nodes=2"], **options) as cluster:
+        assert second_epoch(own, cluster) == wanted
+
+
+@pytest.fixture(scope="module")
+def uninterrupted() -> tuple[list[float], str]:
+    own = noisy_trainer()
+    with Cluster() as cluster:
+        list(cluster.train(own.step, batches()))
+        return second_epoch(own, cluster)
+
+
+def script(directory: str, last: int) -> tuple[list[float], str]:
+    """Train two epochs, unless the process kills itself at a batch of the second."""
+    own, losses = noisy_trainer(), []
+    with Cluster(dir=directory) as cluster:
+        list(cluster.train(own.step, batches()))
+        torch.manual_seed(2)
+        for loss in cluster.train(own.step, batches(BATCHES)):
+            losses.append(loss.item())
+            if len(losses) == last:
+                os.kill(os.getpid(), signal.SIGKILL)
+        return losses, cluster.model_sha256
+
+
+def test_a_killed_script_resumes_within_its_call(uninterrupted: Any, tmp_path: Path, capsys: Any) -> None:
+    code = f"import test_identity; test_identity.script({str(tmp_path)!r}, 40)"
+    assert subprocess.run([sys.executable, "-c", code], cwd=Path(__file__).parent).returncode == -signal.SIGKILL
+    assert script(str(tmp_path), 0) == uninterrupted
+    assert "resuming the interrupted call" in capsys.readouterr().err
+    assert not list(tmp_path.glob("fit-*"))
+
+
+def test_an_interrupted_call_resumes_only_with_its_data(tmp_path: Path, capsys: Any) -> None:
+    def run(data: Any, last: int) -> None:
+        with Cluster(dir=tmp_path) as cluster:
+            for index, _ in enumerate(cluster.train(noisy_trainer().step, data)):
+                if index == last:
+                    raise KeyboardInterrupt
+
+    data = batches(60)
+    with pytest.raises(KeyboardInterrupt):
+        run(data, 20)
+    run(data[1:], -1)
+    assert "another batch" in capsys.readouterr().err
+    with pytest.raises(ValueError, match="batch 30 differs"):
+        run([*data[:30], *data[31:]], -1)
+    run(data, -1)
+    assert not list(tmp_path.glob("fit-*"))
+
+
+def test_results_that_a_node_has_lost_are_computed_again(uninterrupted: Any, monkeypatch: Any) -> None:
+    take, numbers = _nodes.Nodes._take_logs, itertools.count()
+    monkeypatch.setattr(_nodes.Nodes, "_take_logs", lambda self, logs: take(self, [x for x in logs if next(numbers) % 3]))
+    own = noisy_trainer()
+    with Cluster() as cluster:
+        list(cluster.train(own.step, batches()))
+        assert second_epoch(own, cluster) == uninterrupted
+        own.model.eval()
+        assert list(cluster.evaluate(own.count_correct, batches(9))) == list(map(own.count_correct, batches(9)))
