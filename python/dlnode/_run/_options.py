@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from typing import Any
@@ -10,6 +11,13 @@ from typing import Any
 from dlnode._run._process import Placement
 
 _MACHINES = "nodes", "hosts", "kubernetes", "image"  # these name the machines together
+
+# As ParseLink in internal/draft/link.go: a number, the first letter of its prefix, and the unit if that is bytes.
+_LINK = re.compile(
+    r"(\d+\.?\d*|\.\d+) *(?i:([mg])(?:ega|iga)?)"
+    r"(?:(B|(?i:bytes?))(?:/s|ps)|(?:b|(?i:bits?))(?:/s|ps)?|(?i:b?e))?",
+    re.ASCII,
+)
 
 
 @dataclass
@@ -47,18 +55,34 @@ class Options:
         require_positive(machines=self.machines, microbatch=self.microbatch)
         if self.microbatch and self.machines > 1:
             raise ValueError("microbatch cannot be combined with machines, which gives each machine whole batches")
+        if self.link is not None and not 1e6 <= _bits_per_second(self.link) <= 1e12:
+            want = 'a speed with its unit, from "1Mbit" to "1000Gbit", such as "100Mbit", "2.5Gbps" or "110MB/s"'
+            raise ValueError(f"link={self.link!r} is not allowed (want {want})")
         if self.link and self.machines == 1:
             raise ValueError("link needs machines with a number above 1")
 
     def updated(self, **given: Any) -> Options:
-        """Return these options with some others. Any argument that names machines replaces all that do."""
+        """Return these options with some others. Any argument that names machines replaces all that do.
+
+        `machines=1` drops the link of these options, which only several machines use.
+        """
         own = {field.name: getattr(self, field.name) for field in fields(Options)}
         if given.keys() & _MACHINES:
             own |= dict.fromkeys(_MACHINES)
+        if given.get("machines") == 1:
+            own["link"] = None
         return Options(**own | given)
 
 
 NAMES = frozenset(field.name for field in fields(Options))
+
+
+def _bits_per_second(link: object) -> float:
+    """Return the speed of a link, or 0 if it is invalid."""
+    parts = _LINK.fullmatch(link.strip()) if isinstance(link, str) else None
+    if not parts:
+        return 0
+    return float(parts[1]) * (1e9 if parts[2] in "gG" else 1e6) * (8 if parts[3] else 1)
 
 
 def require_positive(**numbers: int | None) -> None:
