@@ -211,6 +211,7 @@ func (n *Node) planFeedSave() {
 // audit needs a batch, and the writer may be waiting for the checkpoint. So one that has failed is soon due again.
 func (n *Node) watchFeed(now time.Time) {
 	k, waited := &n.snapshots, n.waitedForBatch(now)
+	n.guardWaitingState(waited)
 	hasFailed := !k.writing && k.written == noVersion
 	if hasFailed && waited >= longDataWait && now.Sub(k.savedWaiting).Abs() >= longDataWait {
 		k.due = true

@@ -45,6 +45,7 @@ type generation struct {
 	input       step.Input // of this rank's share
 	digests     []uint64   // of its spot checks
 	dataWait    dataWait   // of this rank
+	waiting     waitingState
 	exchanging  exchanging
 	paused      *pausedCommit // set while it waits for a checkpoint
 	offer       *epochOffer   // set while it waits for the reader of an epoch's state

@@ -52,7 +52,11 @@ func (p *proof) recall(r view.Rollback) {
 // assumeSound lets the state be saved without an audit. Other nodes can't take it for confirmed: proved stays as it is.
 func (n *Node) assumeSound() {
 	if n.proof.compared != n.state.Transition {
-		n.proof.compared, n.proof.sums = n.state.Transition, step.ChecksumsOf(n.state, n.parallel)
+		sums, ok := n.waitingSums()
+		if !ok {
+			sums = step.ChecksumsOf(n.state, n.parallel)
+		}
+		n.proof.compared, n.proof.sums = n.state.Transition, sums
 	}
 	n.proof.sound = n.state.Transition
 }

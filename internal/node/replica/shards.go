@@ -180,6 +180,7 @@ func (n *Node) watchData(now time.Time, s Signs, passed time.Duration) (waits bo
 		return awaited != ""
 	}
 	w.lasted, w.cause, w.retrying = w.lasted+passed, s.Unreadable, s.Retrying
+	n.guardWaitingState(w.lasted)
 	if !w.isLong() {
 		return true
 	}
@@ -189,6 +190,40 @@ func (n *Node) watchData(now time.Time, s Signs, passed time.Duration) (waits bo
 	}
 	n.saveWhileWaiting(now)
 	return true
+}
+
+// waitingState has the checksums that the state had early in a wait for data. No header covers the state during such a
+// wait, so only these show a bit that flips before a checkpoint without an audit.
+type waitingState struct {
+	version uint64 // 0 if there are none; that version is never saved
+	sums    step.Checksums
+	took    time.Duration // to compute them
+}
+
+// A wait gets checksums once it has lasted leastGuardedWait, and guardedWaitFactor times as long as the last ones took.
+// So they cost nothing if the data arrives in time, and at most 5 % of a wait.
+const (
+	leastGuardedWait  = 10 * time.Millisecond
+	guardedWaitFactor = 20
+)
+
+// guardWaitingState takes the checksums of an unsaved state, once the running attempt has waited long enough.
+func (n *Node) guardWaitingState(waited time.Duration) {
+	if waited < leastGuardedWait || !n.isUnsaved() {
+		return
+	}
+	if w := &n.gen.waiting; w.version != n.state.Transition && waited >= guardedWaitFactor*w.took {
+		w.version = n.state.Transition
+		w.took = n.clock(func() { w.sums = step.ChecksumsOf(n.state, n.parallel) })
+	}
+}
+
+// waitingSums returns the checksums of guardWaitingState, if the running view has them for the present state.
+func (n *Node) waitingSums() (_ step.Checksums, ok bool) {
+	if g := n.gen; g != nil && g.waiting.version != 0 && g.waiting.version == n.state.Transition {
+		return g.waiting.sums, true
+	}
+	return step.Checksums{}, false
 }
 
 // saveWhileWaiting writes the last completed state. No audit can confirm it first, since spot checks need data too. So
@@ -210,6 +245,11 @@ func (n *Node) saveUnconfirmed(now time.Time) {
 	if !k.large() {
 		source = step.NewState(n.task)
 		n.copyState(source)
+	}
+	if sums, ok := n.waitingSums(); ok {
+		if n.verify(source, sums); n.over {
+			return
+		}
 	}
 	k.savedWaiting, k.due = now, false
 	n.save(source)

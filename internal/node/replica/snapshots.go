@@ -96,7 +96,7 @@ func (n *Node) trySave() {
 	}
 	n.keep()
 	if n.snapshots.large() {
-		n.verify(n.state)
+		n.verify(n.state, n.proof.sums)
 	}
 	if n.over {
 		return
@@ -122,14 +122,14 @@ func (n *Node) keep() {
 	if !k.large() {
 		n.timeAudit(func() {
 			n.copyState(k.spare)
-			n.verify(k.spare)
+			n.verify(k.spare, n.proof.sums)
 		})
 	}
 }
 
-// verify ends the node unless s, the sound state or a copy of it, still has the checksums that the ranks have compared.
-func (n *Node) verify(s *step.State) {
-	if step.ChecksumsOf(s, n.parallel) != n.proof.sums {
+// verify ends the node unless s, the state or a copy of it, still has some earlier checksums.
+func (n *Node) verify(s *step.State, sums step.Checksums) {
+	if step.ChecksumsOf(s, n.parallel) != sums {
 		n.snapshots.version = noVersion
 		n.expelSelf(fmt.Sprintf("the state of %s differs from its latest checksum", n.views.Self().ID))
 	} else if err := step.CheckAllRows(s, n.parallel); err != nil {

@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
@@ -195,4 +197,33 @@ func TestNodesSaveAndSayWhatTheyWaitForWhileTheWriterIsGone(t *testing.T) {
 		}
 		c.stallFeedFor(0)
 	})
+}
+
+// The node saves after a long wait, or earlier if it has an error. No audit precedes either checkpoint.
+func TestABitThatFlipsDuringAWaitForTheFeedIsNotSaved(t *testing.T) {
+	t.Parallel()
+	w := fedWorkload(t, testjobs.Fed{Training: true, Epochs: 10, Seed: 4})
+	for _, large := range []bool{false, true} {
+		for _, fails := range []bool{false, true} {
+			o := quietOptions(1, w, 3)
+			o.Large = large
+			mustRun(t, o, func(c *Cluster) {
+				c.begin(3)
+				c.stallFeedFor(10 * time.Minute)
+				p := c.process("node-2")
+				waits := func() bool { return strings.Contains(p.host.Node().Waiting(p.Now()), "writes the feed") }
+				c.await(time.Minute, "the wait for the feed", waits)
+				c.flipAt(p, 1)
+				if fails {
+					p.handle(func() { p.host.Abort(errors.New("an unrelated error")) })
+				}
+				c.await(time.Minute, "the exit of the node", func() bool { return p.exit != nil })
+				if !errors.As(p.exit.Err, new(*replica.ExpelledError)) {
+					c.failf("%s exits with %v", p.name(), p.exit.Err)
+				}
+				c.checks.flipped.checkDisk(&c.checks, p)
+				c.stallFeedFor(0)
+			})
+		}
+	}
 }
