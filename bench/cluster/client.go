@@ -7,10 +7,15 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
@@ -23,7 +28,7 @@ import (
 //	Python ─► feed ─► dlnode train --hosts ─► ssh ── own link ── switch ── link ── sshd ─► a node
 //
 // The client is slowed like the hosts. Python has one core, since one of its threads reads and writes all batches, and
-// dlnode and ssh share the others. Python's clock and the client's disk are not slowed.
+// dlnode and ssh share the others. Python's sleeps and the client's disk are not slowed.
 //
 // On one machine, the program trains without hosts=, and Python has its core in addition to the node's.
 
@@ -49,6 +54,25 @@ func (c clientModel) check(m model) error {
 
 func (c clientModel) String() string {
 	return fmt.Sprintf("The client has a link of %v, and %g of its cores for Python", c.link, c.pythonCores)
+}
+
+// pinning returns the commands that run Python on as many CPUs as it has cores, and its dlnode on all again.
+//
+// A quota alone would not do. TensorFlow would start a thread for each CPU, and those that spin would use up the quota
+// while the others wait for a CPU behind the nodes. So a batch would cost more with each node of the model.
+func (c clientModel) pinning() (python, dlnode []string, err error) {
+	var allowed unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
+		return nil, nil, err
+	}
+	var cpus []string
+	for cpu := 0; len(cpus) < allowed.Count(); cpu++ {
+		if allowed.IsSet(cpu) {
+			cpus = append(cpus, strconv.Itoa(cpu))
+		}
+	}
+	on := func(cpus []string) []string { return []string{"taskset", "-c", strings.Join(cpus, ",")} }
+	return on(cpus[:min(len(cpus), int(math.Ceil(c.pythonCores)))]), on(cpus), nil
 }
 
 // fedTrial is one run of a program with a feed.
@@ -155,12 +179,18 @@ func (r *fedRun) start(ctx context.Context, env []string) (err error) {
 		options["hosts"], options["flags"] = h.addresses, []string{"--threads=1", "--no-standby"}
 		through, r.journals, env = r.moving.Exec(), h.journals, append(env, h.clientPath)
 	}
+	inPython, inDlnode, err := r.client.pinning()
+	if err != nil {
+		return err
+	}
+	through = slices.Concat(through, inDlnode)
 	train := "kill -STOP $PPID; exec " + quoted(slices.Concat(through, []string{"env"}, env)...) + ` "$@"`
 	c, err := r.program.command(r.s.dir, options, train)
 	if err != nil {
 		return err
 	}
-	c.Argv = slices.Concat(r.reading.Exec(), r.s.network.Enter(r.machines), c.Argv)
+	c.Argv = slices.Concat(r.reading.Exec(), r.s.network.Enter(r.machines), inPython, c.Argv)
+	c.Env = append(c.Env, fmt.Sprint("BENCH_PYTHON_STRETCH=", r.stretch()))
 	if r.python, err = c.Start(); err != nil {
 		return err
 	}
@@ -185,14 +215,27 @@ func (r *fedRun) limitLinks() error {
 }
 
 func (r *fedRun) limitCPUs() error {
-	if !r.scaled() {
-		return nil
+	if err := r.reading.SetNice(-20); err != nil || !r.scaled() { // nothing interrupts a core of its own
+		return err
 	}
-	limit := func(g *rig.Cgroup, cores float64) error {
-		share := cores / r.stretch()
-		return g.LimitCPU(share, min(time.Second, time.Duration(float64(r.quota)/share)))
-	}
-	return errors.Join(r.s.limitNodes(), limit(r.reading, r.client.pythonCores), limit(r.moving, r.otherCores()))
+	share, period := r.pythonLimit()
+	others := r.otherCores() / r.stretch()
+	othersPeriod := min(longestPeriod, max(time.Millisecond, time.Duration(float64(r.quota)/others)))
+	return errors.Join(r.s.limitNodes(), r.reading.LimitCPU(share, period), r.moving.LimitCPU(others, othersPeriod))
+}
+
+const (
+	longestPeriod = time.Second // that Linux allows for a quota
+
+	// pythonQuota is Python's CPU time in each period. Python begins each period with cold caches, which it never has
+	// on a core of its own. With a node's quota, that would cost more than a small batch itself.
+	pythonQuota = 32 * time.Millisecond
+)
+
+// pythonLimit returns the share of a CPU that stands for Python's cores, and the period of that quota.
+func (t fedTrial) pythonLimit() (share float64, period time.Duration) {
+	share = t.client.pythonCores / t.stretch()
+	return share, min(longestPeriod, time.Duration(float64(pythonQuota)/share))
 }
 
 // await reads the journals until done returns true or an error.

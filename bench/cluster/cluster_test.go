@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -124,5 +126,20 @@ func TestASmallerGainStretchesTheModelLess(t *testing.T) {
 	}
 	if two := m.copies(2); two.share != 0.8 || two.stretch() != 6.25 {
 		t.Errorf("two copies have %g CPUs each, and are %g times slower; want 0.8 and 6.25", two.share, two.stretch())
+	}
+}
+
+func TestPythonRunsUninterruptedOnItsOwnCPUs(t *testing.T) {
+	trial := fedTrial{model: model{gain: 5, share: 0.2, quota: 4 * ms}, client: clientModel{pythonCores: 1}}
+	if share, period := trial.pythonLimit(); share != 0.04 || period != 800*ms {
+		t.Errorf("Python has %g CPUs in periods of %v, want 0.04 and 800ms", share, period)
+	}
+	python, dlnode, err := trial.client.pinning()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cpus := func(command []string) int { return strings.Count(command[len(command)-1], ",") + 1 }
+	if cpus(python) != 1 || cpus(dlnode) != runtime.NumCPU() {
+		t.Errorf("Python runs with %q and its dlnode with %q, want one CPU and all", python, dlnode)
 	}
 }

@@ -3,17 +3,27 @@
     launch.py PACKAGES DLNODE OPTIONS PROGRAM [ARGUMENT...]
 
 PACKAGES is the directory with dlnode's package, DLNODE the program that it starts, and OPTIONS a JSON object.
+The variable BENCH_PYTHON_STRETCH slows `time.monotonic` by a factor, as the scale model slows the nodes' clocks.
 """
 
 import functools
 import importlib
 import json
+import os
 import runpy
 import sys
+import time
 from pathlib import Path
 
 
+def slow_clock(stretch: float) -> None:
+    true_clock, origin = time.monotonic, time.monotonic()
+    vars(time)["monotonic"] = lambda: origin + (true_clock() - origin) / stretch
+
+
 def main() -> None:
+    if stretch := os.environ.get("BENCH_PYTHON_STRETCH"):
+        slow_clock(float(stretch))
     packages, binary, options, *sys.argv = sys.argv[1:]
     sys.path[:0] = packages, str(Path(sys.argv[0]).parent)
     vars(importlib.import_module("dlnode"))["find_dlnode_bin"] = lambda: binary
