@@ -191,9 +191,10 @@ func (o *Options) sometimesSlow() {
 	o.FormBound += 5 * alone
 	o.EndBound += alone
 	// The pass in progress may be an evaluation, computed by one node while the others copy the state.
-	// A batch of a feed may also be larger than the usual one.
+	// Each batch of a feed that an update pools may also be larger than the usual one.
 	if t := o.Workload.Task; t.Validation != nil || t.HasPeriods() || t.HasFeed() {
 		units, fed := step.MostUnits(t), shard.EvalPlan{N: t.Feed.LargestBatch, Micro: t.Plan.Micro}.Microbatches()
+		fed *= max(1, t.Job.Batch.Pooled)
 		longer := alone * time.Duration(max(0, longestEvaluation(t)-units, fed-units)) / time.Duration(units)
 		o.FormBound, o.EndBound = o.FormBound+2*longer, o.EndBound+2*longer // the first one is computed twice
 	}
