@@ -30,6 +30,7 @@ const (
 type Traced struct {
 	Coupled  bool // its steps have exchanges, with sums and gathers
 	Fed      bool // all batches come from a feed, and most of them bring their steps
+	Calls    bool // as in job.Feed; it needs Fed
 	Pooled   int  // as in job.Batch; a Coupled step then has two gradients, and one exchange
 	Features int  // of a sample; 0 means a few
 	Epochs   int
@@ -81,6 +82,9 @@ func (tr Traced) Write(dir string) (path string, err error) {
 	validation, feed := "validation: validation,", ""
 	if tr.Fed {
 		validation, feed = "", "feed: {training: true, validation: true, largest_batch: 20}"
+	}
+	if tr.Calls {
+		feed = "feed: {training: true, validation: true, largest_batch: 20, calls: true}"
 	}
 	batch := fmt.Sprintf("{global: %d, microbatch: 3}", TracedBatch)
 	if tr.Pooled > 0 {

@@ -1,0 +1,126 @@
+package step
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+)
+
+// A call is an epoch of a feed. Its batches are the first stored samples, multiplied by a scale.
+type call struct {
+	batches   int
+	scale     float32
+	evaluates bool
+}
+
+// callSolo returns a Solo at a state, whose feed has the batches of some calls.
+func callSolo(t *testing.T, tr testjobs.Traced, task *Task, s *State, calls ...call) *Solo {
+	t.Helper()
+	var feed [][]byte
+	var hash batches.Hash
+	add := func(label batches.Label, scale float32) {
+		x, labels := tr.Samples()
+		x = x[:label.Samples*len(x)/len(labels)]
+		for i := range x {
+			x[i] *= scale
+		}
+		var encoded []byte
+		encoded, hash = batches.Encode(hash, label, x, labels[:label.Samples])
+		feed = append(feed, encoded)
+	}
+	for _, c := range calls {
+		for range c.batches - 1 {
+			add(batches.Label{Samples: testjobs.TracedBatch}, c.scale)
+		}
+		add(batches.Label{Flags: batches.IsLast, Samples: testjobs.TracedBatch}, c.scale)
+		validation := batches.Label{Flags: batches.Validates | batches.IsLast}
+		if c.evaluates {
+			validation.Samples = testjobs.TracedTestedBatch
+		}
+		add(validation, c.scale)
+	}
+	block := must(batches.Decode(testjobs.Block(feed, 0, len(feed)), task.FeedLayout()))(t)
+	return fedSolo(t, task, s, block, 1)
+}
+
+// finishCall advances a Solo to the pause that follows its next epoch, and returns the logs after each step.
+func finishCall(t *testing.T, r *Solo) (logs []float32) {
+	t.Helper()
+	for epochs := len(r.state.History); len(r.state.History) == epochs || r.state.Next != Update; {
+		before := r.state.Step
+		if advance(t, r); r.state.Step > before {
+			logs = append(logs, float32(LastLogs(r)[0]))
+		}
+	}
+	return logs
+}
+
+func TestACallGivesTheSameBitsInANewRun(t *testing.T) {
+	t.Parallel()
+	const quantized = "sync: {local_steps: 1}"
+	for name, tr := range map[string]testjobs.Traced{
+		"exact gradients":     {},
+		"quantized gradients": {Pooled: 2, Features: 20, More: quantized},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			isIndependent := func(calls bool) bool {
+				tr.Fed, tr.Calls, tr.Epochs = true, calls, 9
+				task := must(openTraced(t, tr))(t)
+				first, second := call{batches: 4, scale: 1e-9}, call{batches: 6, scale: 1}
+				straight := callSolo(t, tr, task, task.Start(), first, second)
+				finishCall(t, straight)
+
+				start := task.Start()
+				copy(start.params, straight.state.params)
+				for i, slot := range straight.state.slots {
+					copy(start.slots[i], slot)
+				}
+				anew := callSolo(t, tr, task, start, second)
+				hasSameLogs := slices.Equal(finishCall(t, anew), finishCall(t, straight))
+				hasSameExponents := slices.Equal(anew.state.GradExps, straight.state.GradExps)
+				return hasSameLogs && hasSameExponents && slices.Equal(anew.state.params, straight.state.params)
+			}
+			if !isIndependent(true) {
+				t.Error("the second call depends on the run that has computed the first")
+			}
+			if tr.Pooled > 0 && isIndependent(false) {
+				t.Error("the epochs are independent without feed.calls too, so this test shows nothing")
+			}
+		})
+	}
+}
+
+func TestOnlyACallWithAValidationHasOnlyEvaluated(t *testing.T) {
+	t.Parallel()
+	tr := testjobs.Traced{Fed: true, Calls: true, Epochs: 9}
+	task := must(openTraced(t, tr))(t)
+	calls := []call{{batches: 1, scale: 1, evaluates: true}, {batches: 2, scale: 1}}
+	r := callSolo(t, tr, task, task.Start(), calls...)
+	for i, c := range calls {
+		logs := finishCall(t, r)
+		if got := HasOnlyEvaluated(task, r.state); got != c.evaluates {
+			t.Errorf("HasOnlyEvaluated is %t after call %d", got, i)
+		}
+		if want := float32(r.state.History[i].Train[0]); len(logs) != c.batches || logs[len(logs)-1] != want {
+			t.Errorf("call %d has the logs %v, want %d of them that end with %v", i, logs, c.batches, want)
+		}
+	}
+}
+
+func TestACallHasNoLargerTrainingBatchThanTheJob(t *testing.T) {
+	t.Parallel()
+	task := must(openTraced(t, testjobs.Traced{Fed: true, Calls: true, Epochs: 1}))(t)
+	for kind, isAllowed := range map[program.Kind]bool{program.Train: false, program.Test: true} {
+		a := &Attempt{Kind: Update, Fed: &batches.Label{Samples: testjobs.TracedBatch + 1}}
+		if kind == program.Test {
+			a.Kind, a.Fed.Flags = Evaluate, batches.Validates
+		}
+		if err := CheckLabel(task, a); (err == nil) != isAllowed {
+			t.Errorf("a larger batch of the kind %v gives the error %v", kind, err)
+		}
+	}
+}
