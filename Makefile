@@ -351,9 +351,10 @@ bin/.keras/installed: python/tests/requirements.txt .ci/lint/requirements.txt
 	touch $@
 
 # Without a cache of bytecode, each process that a test starts would compile Keras and its backend again.
-PYTEST = PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python' \
-	PYTHONDONTWRITEBYTECODE= PYTHONPYCACHEPREFIX='$(CURDIR)/bin/.keras/bytecode' \
-	bin/.keras/bin/python -m pytest -q -p no:cacheprovider --disable-warnings
+PYTEST_IN = PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python$(2)' \
+	PYTHONDONTWRITEBYTECODE= PYTHONPYCACHEPREFIX='$(CURDIR)/bin/.$(1)/bytecode' \
+	bin/.$(1)/bin/python -m pytest -q -p no:cacheprovider --disable-warnings
+PYTEST = $(call PYTEST_IN,keras)
 
 # The oldest and the newest supported Keras, as in python/dlnode/keras/_versions.py. Each hides that of the environment.
 KERAS_ENDS = 3.10.0 3.16.0
@@ -367,12 +368,12 @@ KERAS_END_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data 
 	python/tests/test_tracing.py::test_own_code_trains_as_in_keras --seeds 0:4
 
 .PHONY: keras
-keras: ## the Python package beside Keras; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
-	$(MAKE) --jobs=2 --output-sync keras-jax keras-tensorflow keras-ends keras-hub sklearn
+keras: ## the Python package beside Keras and PyTorch; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
+	$(MAKE) --jobs=2 --output-sync keras-jax torch keras-tensorflow keras-ends keras-hub sklearn
 
 .PHONY: keras-jax
 keras-jax: build bin/.keras/installed ## the part of keras with JAX
-	KERAS_BACKEND=jax $(PYTEST) python/tests --ignore python/tests/test_sklearn.py $(PYTESTFLAGS)
+	KERAS_BACKEND=jax $(PYTEST) python/tests --ignore python/tests/test_sklearn.py --ignore python/tests/torch $(PYTESTFLAGS)
 
 .PHONY: keras-tensorflow
 keras-tensorflow: build bin/.keras/installed ## the part of keras with TensorFlow
@@ -393,6 +394,25 @@ bin/.keras/hub: bin/.keras/installed python/tests/requirements-hub.txt
 .PHONY: keras-hub
 keras-hub: build bin/.keras/hub ## the part of keras with tasks of KerasHub
 	KERAS_BACKEND=jax $(PYTEST) -o "pythonpath='$(CURDIR)/bin/.keras/hub'" python/tests/test_keras_hub.py
+
+# On Linux, PyTorch comes with 4 GB of libraries for GPUs, so it has an environment of its own.
+bin/.torch/installed: python/tests/torch/requirements.txt
+	python3 -m venv --clear $(@D)
+	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
+	touch $@
+
+.PHONY: torch
+torch: build bin/.torch/installed ## the part of keras with PyTorch: dlnode.torch, and Keras with that backend
+	KERAS_BACKEND=torch $(call PYTEST_IN,torch) python/tests/torch $(PYTESTFLAGS)
+
+# The oldest supported PyTorch, as in python/dlnode/torch/_cluster.py. It hides that of the environment.
+bin/.torch/oldest: bin/.torch/installed
+	bin/.torch/bin/pip install --quiet --disable-pip-version-check --no-compile --no-deps --upgrade --target $@ torch==2.11.0
+	touch $@
+
+.PHONY: torch-oldest
+torch-oldest: build bin/.torch/oldest ## torch with the oldest supported PyTorch
+	KERAS_BACKEND=torch $(call PYTEST_IN,torch,:$(CURDIR)/bin/.torch/oldest) python/tests/torch $(PYTESTFLAGS)
 
 # These tests fork, so they cannot share a process with JAX. Unlike in lint-scripts, mypy sees the types of NumPy here.
 .PHONY: sklearn

@@ -1,9 +1,10 @@
-"""Replaces functions of a framework while a step is traced."""
+"""Changes Python and a framework while a step is traced."""
 
 from __future__ import annotations
 
 import contextlib
 import functools
+import gc
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -40,3 +41,15 @@ def intercepted(owner: Any, name: str, replacement: Callable[..., Any]) -> conte
         return dispatch
 
     return wrapped(owner, name, wrap)
+
+
+@contextlib.contextmanager
+def without_collections() -> Iterator[None]:
+    """Pause the garbage collector, which a trace would make search all objects of the frameworks many times."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()

@@ -10,10 +10,10 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import assert_same_training, fit, floats, hash_of, stack, tokens
+from dlnode._data import _further
 from dlnode.keras import TranslationError
 from dlnode.keras._data import _order
 from dlnode.keras._data._source import Reading
-from dlnode.keras._traced import _further
 from keras import layers, ops
 
 pytestmark = pytest.mark.traced

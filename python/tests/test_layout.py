@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -27,6 +28,18 @@ def test_the_shared_packages_import_no_framework_and_no_front_end() -> None:
     shared = [path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in FRAMEWORKS]
     assert {"_data", "_graph", "_run"} <= {path.parent.name for path in shared}
     assert {path: found for path in shared if (found := imports(path).intersection(FRAMEWORKS))} == {}
+
+
+def test_the_front_end_for_pytorch_imports_no_other_framework() -> None:
+    others = set(FRAMEWORKS) - {"torch"}
+    assert {path: found for path in (PACKAGE / "torch").rglob("*.py") if (found := imports(path) & others)} == {}
+
+
+def test_one_module_has_the_private_names_of_pytorch() -> None:
+    private = re.compile(r"\btorch(\.\w+)*\._(?!_)|from torch[\w.]* import _|\._(schema|enabled|opt_called)\b")
+    sources = {path: path.read_text(encoding="utf-8").replace("dlnode.torch", "") for path in PACKAGE.rglob("*.py")}
+    users = {path.relative_to(PACKAGE).as_posix() for path, text in sources.items() if private.search(text)}
+    assert users == {"torch/_private.py"}
 
 
 def test_the_command_imports_no_library() -> None:

@@ -13,7 +13,7 @@ from dlnode._data import _blocks
 from dlnode._run._gain import little_gain
 from dlnode._run._process import Placement
 from dlnode.keras._announcements import few_updates
-from dlnode.keras._arguments import Epochs, Sizing
+from dlnode.keras._arguments import Epochs
 from keras import callbacks, layers, ops
 
 EIGHT_HOSTS = Placement(hosts=[f"{name}.invalid" for name in "abcdefgh"])  # only counted
@@ -47,7 +47,7 @@ def own_mse(truth: Any, guess: Any) -> Any:
 def test_a_small_gain_is_announced_with_that_of_machines(loss: Any, tmp_path: Path) -> None:
     model = stack((1024, 64), layers.Dense(512, "relu"), layers.Dense(512), layers.Dense(1), loss=loss)
     fit(model, floats(8, 1024, 64), floats(8, 1024, 1), batch_size=8, dir=tmp_path)
-    run, unplanned = tmp_path / "fit-1", Sizing(1, None, None)
+    run = tmp_path / "fit-1"
     said = little_gain({}, run, EIGHT_HOSTS, 1)
     assert said.startswith("expect a speedup of only about 1.")
     assert "from 8 machines, because of the all-reduce of the gradient on 1 Gbit/s. With machines=8" in said

@@ -4,6 +4,7 @@
     _store                    data that is written once, as .npy files
     _feeder, _blocks          data that is read while the nodes train; its files
     _encoding                 the bytes of a batch in those files
+    _further                  the programs that its batches of other shapes bring
     _waits                    its waits for disk space and for a source
     _pace                     whether the nodes wait for it
 """

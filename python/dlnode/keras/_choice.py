@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
-import gc
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import NamedTuple
 
 import keras
 
+from dlnode._patching import without_collections
 from dlnode._refusals import Disagreement, NeedsFeed, Refusals, TranslationError, first_sentence, require, warn
 from dlnode._run._workspace import Workspace
 from dlnode.keras import _optimizer, _schedules
@@ -65,18 +64,6 @@ def choose(
             _opening.feed_instead(request.data[need.is_validation], need.reason)
 
 
-@contextlib.contextmanager
-def _without_collections() -> Iterator[None]:
-    """Pause the garbage collector, which a trace would make search all objects of the frameworks many times."""
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
-
-
 def _translated(
     request: Request, sizing: Sizing, workspace: Callable[[], Workspace], found: Refusals
 ) -> tuple[Converted | None, str]:
@@ -85,7 +72,7 @@ def _translated(
     general.parts, general.errors = list(found.parts), list(found.errors)
     _divide_work(request)
     t = None
-    with of_table.about(""), _without_collections():
+    with of_table.about(""), without_collections():
         t = translate(request, Rules(), of_table)
     if t and not request.training.reading.is_inexact:  # the run of an earlier release may have such layers
         _differences.refuse_other_gradients(t, of_table)
@@ -120,7 +107,7 @@ def _traced(request: Request, workspace: Callable[[], Workspace]) -> Converted:
     refusals.check()
     _divide_work(request)
     assert request.training.source, "a request without obstacles has its data"
-    with refusals.about(""), _without_collections():
+    with refusals.about(""), without_collections():
         t = Tracing(request, request.training.source)
     if not refusals:
         _check(t, workspace(), refusals)
@@ -141,7 +128,7 @@ def _check(t: Converted, workspace: Workspace, refusals: Refusals) -> None:
 def check(t: Converted, workspace: Workspace) -> None:
     directory = workspace.scratch / "check"
     shutil.rmtree(directory, ignore_errors=True)  # it exists after an earlier conversion
-    with _without_collections():
+    with without_collections():
         t.check(directory)
 
 

@@ -2,8 +2,8 @@
 
     source ─► tracer ─► updates ─► feed ─► nodes ─► results ─► the body of the loop
 
-All of the user's code runs on the caller's thread. How far the source is ahead of the body depends only on the number of
-the batch, so their use of random numbers interleaves in the same way on any nodes.
+All of the user's code runs on the caller's thread. Unless the disk lags behind, the lead of the source over the body
+depends only on the number of the batch. So their draws of random numbers interleave in the same way on any nodes.
 """
 
 from __future__ import annotations
@@ -19,15 +19,16 @@ from dlnode._data._pace import Pace, Remedies
 from dlnode._graph._state import WEIGHT_ROLES
 from dlnode._json import Json
 from dlnode._messages import say
-from dlnode._refusals import TranslationError, require
+from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
 from dlnode.torch._jobs import Demand, Jobs, digests_of
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._objects import Objects, Values
-from dlnode.torch._trace._reach import Moment
+from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._recording import FAILED_GUARD
 from dlnode.torch._trace._steps import Variable
 from dlnode.torch._trace._tracer import Experience, Tracer
+from dlnode.torch._trace._watch import Moment
 from dlnode.torch._updates import Update, Updates
 
 _PLANNED = 16  # the batches whose steps are traced before the nodes get any
@@ -35,12 +36,21 @@ _MOST_AHEAD = 128  # batches that the nodes have got, and whose results the loop
 _AHEAD_BYTES = 512 << 20
 _LEAST_AHEAD = 3  # updates
 
-_REMEDIES = Remedies("Read in parallel (num_workers= of a DataLoader), or cache what is not random", "scale them in the step")
+_REMEDIES = Remedies(
+    "Read in parallel (num_workers= of a DataLoader), or cache what is not random",
+    "scale them in the step",
+)
 
 
 class Call:
     def __init__(
-        self, jobs: Jobs, experience: Experience, step: Callable[[Any], Any], source: Iterable[Any], axis: int, is_training: bool
+        self,
+        jobs: Jobs,
+        experience: Experience,
+        step: Callable[[Any], Any],
+        source: Iterable[Any],
+        axis: int,
+        is_training: bool,
     ) -> None:
         self.jobs, self.experience, self.source, self.is_training = jobs, experience, source, is_training
         self.objects = Objects(experience, is_training, self._recompute)
@@ -53,10 +63,11 @@ class Call:
         self._written: list[Variable] = []  # by that epoch
         self._first = 0  # the number of its first batch within the call
         self._shown: Update | None = None  # the latest of that epoch whose results the loop has got
-        self._start: tuple[Moment, frozenset[Variable]] | None = None  # the state before it, unless the call begins with it
+        self._start: tuple[Moment, frozenset[Variable]] | None = None  # before it, if another has preceded it
+        self._yielded = 0
         self._is_in_body = False
 
-    def results(self) -> Iterator[Any]:
+    def results(self) -> Generator[Any, None, None]:
         self.updates.reminder.start()
         try:
             while planned := self.updates.peek(-(-_PLANNED // self.jobs.options.machines)):
@@ -96,7 +107,6 @@ class Call:
                 has_sent_all = not following or not demand.covers(following[0])
                 if not self.is_training:
                     self._require_no_changes(update)
-                self._written += {v for step in set(update.steps) for v in step.writes}.difference(self._written)
                 nodes.send(update, has_sent_all, self.updates.seed)
                 pending.append(update)
             update = pending.popleft()
@@ -105,8 +115,8 @@ class Call:
             is_last = has_sent_all and not pending
             if is_last:
                 self._end_epoch(nodes, demand, update)
-            for result in results:
-                yield from self._show(result, update, is_final=is_last and result is results[-1])
+            for number, result in enumerate(results, 1):
+                yield from self._show(result, update, is_final=is_last and number == len(results))
             if is_last:
                 return
 
@@ -126,21 +136,21 @@ class Call:
         for taken in update.batches:
             if changed := [variable.path for variable in taken.trace.writes if variable in taken.trace.reads]:
                 remedy = "Call model.eval() first, return what it counts, or use train"
-                require(False, f"evaluate takes a step that changes nothing, but this one changes {changed[0]}. {remedy}")
+                cause = f"evaluate takes a step that changes nothing, but this one changes {changed[0]}"
+                raise TranslationError(f"{users_line().quoted}: {cause}. {remedy}")
 
-    def _results_of(self, nodes: Nodes, update: Update) -> list[list[Any]]:
-        """Return the result of each batch in a list of its own."""
+    def _results_of(self, nodes: Nodes, update: Update) -> list[Any]:
         values, form = nodes.values(self._end_of(update)), nodes.form
-        if values is None:
+        if values is None:  # an evaluation has lost them with a node
             self.objects.tripwire.disarm()
-            return [[self.tracer.subject.step(taken.batch.nest)] for taken in update.batches]
+            return [self.tracer.subject.step(taken.batch.nest) for taken in update.batches]
         rows = np.array(values).reshape(-1, form.room)
         own = rows[: form.pooled] * len(update.batches)  # the nodes have divided them
-        return [[taken.trace.result(taken.batch, own[row], rows[-1])] for row, taken in enumerate(update.batches)]
+        return [taken.trace.result(taken.batch, own[row], rows[-1]) for row, taken in enumerate(update.batches)]
 
     def _end_epoch(self, nodes: Nodes, demand: Demand, update: Update) -> None:
         for variable, value in nodes.last_state(self._written).items():
-            variable.value = value.contiguous()
+            variable.value = value
         digests = demand.digests | digests_of(self._written)
         for variable, index in nodes.layout.places.items():
             nodes.digests[index] = digests.get(variable)
@@ -151,18 +161,18 @@ class Call:
 
     # The body of the loop
 
-    def _show(self, result: list[Any], update: Update, is_final: bool) -> Iterator[Any]:
+    def _show(self, result: Any, update: Update, is_final: bool) -> Iterator[Any]:
         moment, present = update.batches[-1].moment, self.tracer.moment()
         if is_final and not self.updates.peek(1):  # the call ends here, even if the loop asks for no further result
             if self.updates.error:
                 moment.restore()
             self.objects.load({}, moment.watch.snapshot, update.dropped)
             self._release()
-            yield result[0]
+            yield result
             return
         self.objects.show(moment, update.dropped, present)
-        self._is_in_body = True
-        yield result[0]
+        self._is_in_body, self._yielded = True, self._yielded + 1
+        yield result
         self.objects.end_body(present)
         self._is_in_body = False
 
@@ -179,7 +189,8 @@ class Call:
         if not self.is_done:
             nodes.journal.end()  # a restart would have to compute all steps again too
             remedy = "It is faster to train on itertools.islice(batches, n) at a time, and to use the model in between"
-            self.experience.warn_once(f"the loop uses the model, so this machine repeats the steps of the nodes. {remedy}")
+            cause = "the loop uses the model, so this machine repeats the steps of the nodes"
+            self.experience.warn_once(f"{cause}. {remedy}")
         return nodes.state_after(end, self._written)
 
     # The end
@@ -195,23 +206,20 @@ class Call:
             return
         self._release()
         nodes, update = self._nodes, self._shown
-        if not self._is_in_body or not self.objects.is_loaded:
-            try:
-                if nodes and update and not nodes.has_state_after(self._end_of(update)):
-                    update = None
+        if nodes and update and not nodes.has_state_after(self._end_of(update)):
+            update = None
+        try:
+            if not (self._is_in_body and self.objects.is_loaded):
                 self._return_to(update)
-            except BaseException:
-                self._return_to(None)
-                say(f"the model has the state before batch {self._first} of the call")
-                raise
-            finally:
-                if nodes:
-                    nodes.stop()
-        elif nodes:
-            nodes.stop()
-        ahead = self.updates.count - (update.first + len(update.batches) if update else self._first)
-        if self._is_in_body and ahead and isinstance(self.source, Iterator):
-            self.experience.warn_once("the loop was left early, so some batches that were read ahead from the iterator are lost")
+        except BaseException:
+            self._return_to(None)
+            say(f"the model has the state before batch {self._first} of the call")
+            raise
+        finally:
+            if nodes:
+                nodes.stop()
+        if self._is_in_body and isinstance(self.source, Iterator) and self.updates.count > self._yielded:
+            self.experience.warn_once("the loop was left early, so its iterator lacks the batches that were read ahead")
 
     def _return_to(self, update: Update | None) -> None:
         """Return to the state after an update of the running epoch, or else to that before the epoch."""
@@ -230,7 +238,8 @@ class Call:
 class _Reading:
     """How fast Python supplies the batches, as `Pace` needs it."""
 
-    has_been_full, last_step = False, None
+    has_been_full = False
+    last_step: int | None = None
 
     def __init__(self, call: Call, nodes: Nodes) -> None:
         self.call, self.nodes = call, nodes

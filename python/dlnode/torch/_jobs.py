@@ -9,7 +9,9 @@ from __future__ import annotations
 import collections
 import hashlib
 import json
+import shlex
 import tempfile
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -29,7 +31,7 @@ from dlnode._run._options import Options
 from dlnode._run._pooling import Pooling
 from dlnode._run._probe import plan_step
 from dlnode._run._tensors import save_arrays
-from dlnode._run._workspace import Run, Workspace
+from dlnode._run._workspace import Workspace
 from dlnode.torch._journal import Journal
 from dlnode.torch._nodes import Form, Nodes, Slot
 from dlnode.torch._trace._steps import FILLER, MOST_LOGS, Layout, Step, Variable, idle_program
@@ -67,12 +69,13 @@ class Demand:
         self.main = max(full, key=lambda step: (len(_trained(step)), counts[step]))
         self.example = next(t for update in updates for t in update.batches if t.trace is self.main.trace)
         self.digests = digests_of(self.variables)
-        self._covered = set(counts)
+        self._covered = weakref.WeakSet(counts)
 
     def covers(self, update: Update) -> bool:
         """Report whether a later update needs no more."""
-        for step in set(update.steps) - self._covered:
-            if step.samples > self.size or step.trace.room > self.room or not set(step.variables) <= set(self.variables):
+        for step in (step for step in update.steps if step not in self._covered):
+            has_room = step.samples <= self.size and step.trace.room <= self.room
+            if not (has_room and set(self.variables).issuperset(step.variables) and self.written >= set(step.writes)):
                 return False
             self._covered.add(step)
         return True
@@ -80,7 +83,8 @@ class Demand:
     def key(self, plan: Json) -> str:
         """Return a hash by which a restarted script recognizes this call, apart from its data."""
         values = [self.digests.get(variable) for variable in self.variables]
-        return hashlib.sha256(json.dumps([values, self.main.digest, plan["batch"], plan.get("sync")]).encode()).hexdigest()
+        text = json.dumps([values, self.main.digest, plan["batch"], plan.get("sync")])
+        return hashlib.sha256(text.encode()).hexdigest()
 
 
 def _trained(step: Step) -> list[tuple[int, ...]]:
@@ -97,6 +101,7 @@ class Jobs:
         self._plans: dict[str, Json] = {}  # by the digest of a step
         self._largest = self._room = 0  # that an earlier call has needed
         self._said: set[str] = set()
+        self._has_started = False
 
     def end(self, keeps_call: bool = False) -> None:
         """Stop the nodes, and delete their run. With `keeps_call`, it stays if it has a call that can be resumed."""
@@ -135,10 +140,9 @@ class Jobs:
         """Return how the batch is divided, as `dlnode job plan` does."""
         step = demand.main
         if step.digest not in self._plans:
+            plan = self._pooled_plan if self.pooling and demand.is_training else self._divided_plan
             with tempfile.TemporaryDirectory(dir=self.workspace.scratch) as directory:
-                is_pooled = self.pooling and demand.is_training
-                plan = self._pooled_plan(step, Path(directory)) if is_pooled else self._divided_plan(step, Path(directory))
-            self._plans[step.digest] = plan
+                self._plans[step.digest] = plan(step, Path(directory))
         return self._plans[step.digest]
 
     def _divided_plan(self, step: Step, directory: Path) -> Json:
@@ -183,7 +187,8 @@ class Jobs:
         free, places = dict(enumerate(form.slots)), {}
         for wants_path in True, False:  # among equal values, such as zeros, the same path gives the same program
             for variable in (variable for variable in demand.variables if variable not in places):
-                index = nodes.find_slot(free, variable, demand.digests.get(variable), variable in demand.written, wants_path)
+                digest, is_written = demand.digests.get(variable), variable in demand.written
+                index = nodes.find_slot(free, variable, digest, is_written, wants_path)
                 if index is not None:
                     places[variable] = index
                     del free[index]
@@ -212,9 +217,9 @@ class Jobs:
     # New runs
 
     def _start(self, demand: Demand) -> Nodes:
-        for run in self.workspace.candidates():
-            if run.version == VERSION and Journal.read(run.path):
-                self._say_once(f"keeping {run.path}. Its call resumes once the script reaches it with the same state")
+        for old in self.workspace.candidates():
+            if old.version == VERSION and Journal.read(old.path):
+                self._say_once(f"keeping {old.path}. Its call resumes once the script reaches it with the same state")
         plan, pooled, main = self._plan(demand), self.options.machines, demand.main
         slots = [Slot.of(variable) for variable in demand.variables]
         arrays = main.arrays(demand.example.batch, demand.example.numbers, 0, [0, 0, 0])
@@ -232,9 +237,13 @@ class Jobs:
         values = [variable.stored(variable.value) for variable in demand.variables]
         _save_state(directory / _job_file.WEIGHTS, form.entries, [*values, np.zeros(FILLER.shape)])
         _job_file.write_job(directory / "job.yaml", _job(form, plan, program, list(examples)), {})
-        run: Run = self.workspace.add(directory, "torch", 0, version=VERSION, given=form.as_json())
+        run = self.workspace.add(directory, "torch", 0, version=VERSION, given=form.as_json())
 
         nodes = Nodes(run, form, self.options)
+        if self.options.placement.is_remote and not self._has_started:
+            stop = shlex.join(["dlnode", "stop", str(run.path)])
+            say(f"if Python is killed, the machines keep a checkpoint and wait for its data. To stop them: {stop}")
+        self._has_started = True
         nodes.digests = [demand.digests.get(variable) for variable in demand.variables]
         if demand.is_training:
             for note in plan["notes"] if self.pooling or self.options.placement.size > 1 else ():

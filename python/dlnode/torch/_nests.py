@@ -47,4 +47,5 @@ def _has_tensor(thing: Any, depth: int) -> bool:
     if isinstance(thing, (torch.Tensor, np.ndarray)):
         return True
     members = thing if isinstance(thing, (dict, tuple, list)) else getattr(thing, "__dict__", ())
-    return bool(depth) and any(_has_tensor(x, depth - 1) for x in (members.values() if isinstance(members, dict) else members))
+    parts = members.values() if isinstance(members, dict) else members
+    return bool(depth) and any(_has_tensor(part, depth - 1) for part in parts)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import math
 import shutil
+import weakref
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
@@ -15,6 +16,7 @@ import numpy as np
 
 from dlnode._data import _blocks
 from dlnode._data._encoding import Flags, Tensors, hash_of
+from dlnode._data._further import Programs
 from dlnode._graph._file import as_text
 from dlnode._graph._layouts import pick
 from dlnode._graph._state import Entry, decoded, stored_name
@@ -74,12 +76,13 @@ class Form:
 
     @staticmethod
     def from_json(fields: Json) -> Form:
-        slots = [Slot(*slot[:3], tuple(slot[3]), tuple(slot[4])) for slot in fields["slots"]]
-        return Form(**fields | {"slots": slots})
+        form = Form(**fields)
+        form.slots = [Slot._make([*slot[:3], *map(tuple, slot[3:])]) for slot in fields["slots"]]
+        return form
 
 
 class Nodes:
-    """Batches and updates count from the start of the running epoch. `end` is the number of batches up to an update's end."""
+    """Batches count from the start of the running epoch. An update is known by its `end`: the batches up to there."""
 
     journal: Journal
     layout: Layout
@@ -91,11 +94,11 @@ class Nodes:
         self.sent = 0
         self.shown = 0  # the batches whose state the user's code may ask for; no earlier one is needed
         self._main = _job_file.read(run.path / "job.yaml")["program"]["steps"].encode()
-        self._programs: dict[Any, bytes] = {}  # of the running epoch and of the one before it
-        self._steps: dict[Step, bytes] = {}  # of the running epoch
+        self._programs = Programs()
+        self._keys: weakref.WeakKeyDictionary[Step, bytes] = weakref.WeakKeyDictionary()  # of those, in this epoch
         self._is_open = False
         self._earlier = 0  # the batches that an earlier process has sent
-        self._reported = 0  # the batches that the nodes are known to have passed
+        self._reported = 0.0  # the batches that the nodes are known to have passed
         self._state: Path | None = None  # at the end of the running epoch
 
         state_bytes = 4 * sum(math.prod(slot.shape) for slot in form.slots)
@@ -128,9 +131,10 @@ class Nodes:
     def begin(self, places: dict[Variable, int], journal: Journal, is_training: bool) -> None:
         form, self.journal, self._is_open = self.form, journal, True
         self.layout = Layout(form.entries, places, form.room, form.pooled, "train" if is_training else "test")
-        self.sent = self.shown = self._reported = 0
+        self.sent, self.shown, self._reported = 0, 0, 0
         self._earlier = self.writer.position.batches - journal.first_batch
-        self._steps, self._state = {}, None
+        self._state = None
+        self._keys.clear()
         if not is_training:  # an epoch must begin with a train step
             program = as_text(idle_program(self.layout, form.size))
             self._append([np.zeros(form.size, "uint8")], form.size, program, Flags.IS_LAST)
@@ -149,14 +153,12 @@ class Nodes:
             self.writer.append(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
 
     def _program(self, step: Step) -> bytes:
-        if step not in self._steps:
-            layout = self.layout
+        layout = self.layout
+        if step not in self._keys:
             places = tuple(layout.places.get(variable) for variable in step.variables)
-            key = step.digest, places, layout.kind
-            if None in places or key not in self._programs:  # a constant may have changed
-                self._programs[key] = as_text(step.encode(layout))
-            self._steps[step] = self._programs[key]
-        return self._steps[step]
+            epoch = self.journal.epoch if None in places else 0  # a constant may change between two calls
+            self._keys[step] = hash_of([repr([step.digest, places, layout.kind, epoch]).encode()])
+        return self._programs.get(self._keys[step], lambda: as_text(step.encode(layout)))
 
     def _append(self, arrays: list[Any], samples: int, program: bytes, flags: int) -> None:
         own = b"" if program == self._main else program
@@ -204,12 +206,11 @@ class Nodes:
         elif isinstance(event, _events.EpochState):
             self._take_state(event.path)
         elif isinstance(event, _events.Epoch) and event.report["epoch"] >= self.journal.epoch:
-            is_complete = self.layout.kind == "train" or any(v["name"].startswith("val_") for v in event.report["values"])
-            self._reported = max(self._reported, self.sent * is_complete)
+            self._reported = math.inf
 
     def _take_logs(self, logs: list[Json]) -> None:
-        kind = self.layout.kind
-        own = (log for log in logs if (log["epoch"], bool(log.get("validation"))) == (self.journal.epoch, kind == "test"))
+        wanted = self.journal.epoch, self.layout.kind == "test"
+        own = (log for log in logs if (log["epoch"], bool(log.get("validation"))) == wanted)
         if results := {log["batch"] + 1: list(map(float, log["values"])) for log in own}:
             self._reported = max(self._reported, *results)
             self.journal.note_results(results)

@@ -1,7 +1,8 @@
 """Keeps the user's objects truthful during a call, in which the nodes and the tracer are ahead of the loop.
 
 The tensors that the step changes are out of date, so a tripwire guards them. If the loop's body uses one, all get the
-values of its batch first. If the source of the batches uses one, that is refused. So is any change to what the step reads.
+values of its batch first. If the source of the batches uses one, that is refused. So is any change that the body makes
+to what the step reads.
 """
 
 from __future__ import annotations
@@ -14,9 +15,10 @@ import torch
 
 from dlnode._refusals import TranslationError, require
 from dlnode.torch._trace._code import users_line
-from dlnode.torch._trace._reach import Moment, Snapshot
-from dlnode.torch._trace._steps import Variable
+from dlnode.torch._trace._reach import Snapshot
+from dlnode.torch._trace._steps import Trace, Variable
 from dlnode.torch._trace._tracer import Experience, Tracer
+from dlnode.torch._trace._watch import Moment
 from dlnode.torch._tripwire import Tripwire
 
 Values = Mapping[Variable, torch.Tensor]
@@ -36,7 +38,7 @@ class Objects:
         self._shown: tuple[Moment, frozenset[Variable]] | None = None  # to the body, with the variables that it lacks
         self._loaded: Values = {}
         self._touched: dict[Variable, None] = {}  # by the running code of the user
-        self._guarded = None  # the latest trace whose tensors the tripwire has
+        self._guarded: Trace | None = None  # the latest trace whose tensors the tripwire has
         self._thread = threading.get_ident()
         self._is_reading = False
 
@@ -95,7 +97,7 @@ class Objects:
             self.is_loaded = True
 
     def end_body(self, present: Moment) -> None:
-        """Raise TranslationError if the body has changed what the step reads. Otherwise return to the tracer's state."""
+        """Return to the tracer's state. Raise TranslationError if the body has changed what the step reads."""
         assert self._shown, "a body has run"
         (moment, dropped), watch = self._shown, self._shown[0].watch
         numbers, changed = moment.changed_numbers(), self._changed_tensors(watch.snapshot)
@@ -114,35 +116,40 @@ class Objects:
     def _changed_tensors(self, snapshot: Snapshot) -> list[str]:
         """Return the paths of the variables that the user's code has written."""
         touched, self._touched = self._touched, {}
-        variables = self.tracer.variables.all.values() if self.is_loaded and self._shown else touched
+        is_loaded, dropped = self.is_loaded and self._shown, self._shown[1] if self._shown else ()
+        variables = [v for v in (self.tracer.variables.all.values() if is_loaded else touched) if v not in dropped]
         if variables:
             self.tripwire.disarm()
-        pairs = ((v, self._loaded.get(v, v.value), v.tensor_in(snapshot)) for v in variables)
-        stale = () if self._loaded else self.tracer.variables.written
-        return [v.path for v, old, x in pairs if v not in stale and old is not None and x is not None and _differs(x, old)]
+        if not is_loaded:
+            variables = [variable for variable in variables if variable not in self.tracer.variables.written]
+        return [v.path for v in variables if _differs(v.tensor_in(snapshot), self._loaded.get(v, v.value))]
 
     # Loading
 
     def load(self, values: Values, snapshot: Snapshot, dropped: frozenset[Variable] = frozenset()) -> None:
-        """Give each tensor that a trace has written its value. One that `values` lacks is as before the running epoch."""
+        """Give each tensor that a trace has written its value, which by default is that before the running epoch."""
         self.tripwire.disarm()
         for variable in self.tracer.variables.written:
             tensor, value = variable.tensor_in(snapshot), values.get(variable, variable.value)
-            if tensor is not None and variable in dropped and (variable in self.tracer.of_batches or variable.path.endswith(".grad")):
-                self._remove(variable, snapshot)
-            elif tensor is not None and value is not None and variable not in dropped:
+            if tensor is None:
+                continue
+            if variable not in dropped and value is not None:
                 _assign(tensor, value)
+            elif variable in dropped and (variable.is_gradient or variable in self.tracer.of_batches):
+                self._remove(variable, snapshot)
 
     def _remove(self, variable: Variable, snapshot: Snapshot) -> None:
         place = snapshot.places[variable.path]
-        require(not isinstance(place.container, tuple), f"the step leaves activations in {variable.path}. Remove that")
+        require(place.is_assignable, f"the step leaves activations in {variable.path}. Remove that")
         place.set(None)
-        if not variable.path.endswith(".grad"):
+        if not variable.is_gradient:
             self.experience.warn_once(f"the nodes do not keep the activations in {variable.path}, which is None now")
 
 
-def _differs(tensor: torch.Tensor, value: torch.Tensor) -> bool:
-    return not torch.equal(tensor, value) and not torch.allclose(tensor, value.to(tensor.dtype), 0, 0, equal_nan=True)
+def _differs(tensor: torch.Tensor | None, value: torch.Tensor | None) -> bool:
+    if tensor is None or value is None or torch.equal(tensor, value):
+        return False
+    return not torch.allclose(tensor, value.to(tensor.dtype), 0, 0, equal_nan=True)
 
 
 def _assign(tensor: torch.Tensor, value: torch.Tensor) -> None:

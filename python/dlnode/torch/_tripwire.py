@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import gc
+import itertools
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Generic, TypeVar
 
@@ -24,7 +25,7 @@ _armed: dict[int, tuple[torch.Tensor, Callable[[str], None]]] = {}  # by id, wit
 
 
 @functools.cache
-def _armed_class(plain: type) -> type:
+def _armed_class(plain: Any) -> type:
     def use(cls: Any, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
         name = getattr(function, "__name__", "")
         is_getter = name == "__get__"
@@ -39,7 +40,9 @@ def _armed_class(plain: type) -> type:
         return lambda tensor, *args: getattr(_trip(tensor, name), name)(*args)
 
     methods = {name: tripping(name) for name in ("__deepcopy__", "__reduce_ex__", "__repr__")}
-    return type(plain)(plain.__name__, (plain,), {"__torch_function__": classmethod(use), "__slots__": (), **methods})
+    members = {"__torch_function__": classmethod(use), "__slots__": (), **methods}
+    armed: type = type(plain)(plain.__name__, (plain,), members)
+    return armed
 
 
 def _trip(tensor: torch.Tensor, name: str) -> torch.Tensor:
@@ -68,8 +71,9 @@ class Tripwire(Generic[T]):
 
     def add_aliases(self, tags: Mapping[int, T]) -> None:
         """Add all tensors that have one of some storages, as those of an earlier state_dict do."""
-        kinds = torch.Tensor, torch.nn.Parameter
-        dense = (x for x in gc.get_objects() if type(x) in kinds and x.layout == torch.strided and x.is_cpu)
+        everything, kinds = gc.get_objects(), {torch.Tensor, torch.nn.Parameter}
+        tensors = itertools.compress(everything, map(kinds.__contains__, map(type, everything)))
+        dense = (x for x in tensors if x.layout == torch.strided and x.is_cpu)
         self.add((x, tags[id(x.untyped_storage())]) for x in dense if id(x.untyped_storage()) in tags)
 
     def arm(self) -> None:
@@ -78,7 +82,7 @@ class Tripwire(Generic[T]):
         for key, (tensor, tag) in self._tensors.items():
             if key not in _armed:
                 _armed[key] = tensor, functools.partial(self._use, tag)
-                tensor.__class__ = _armed_class(type(tensor))
+                tensor.__class__ = _armed_class(tensor.__class__)
         self.is_armed = True
 
     def _use(self, tag: T, name: str) -> None:

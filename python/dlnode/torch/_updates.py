@@ -79,7 +79,8 @@ class Updates:
             update = following
 
     def _grouped(self) -> Iterator[Update]:
-        pooling, batches = self.tracer.subject.pooling, []
+        pooling = self.tracer.subject.pooling
+        batches: list[Taken] = []
         try:
             for taken in self._taken():
                 remedy = "Remove the accumulation, or machines="

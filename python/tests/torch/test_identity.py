@@ -97,7 +97,11 @@ def test_an_interrupted_call_resumes_only_with_its_data(tmp_path: Path, capsys: 
 
 def test_results_that_a_node_has_lost_are_computed_again(uninterrupted: Any, monkeypatch: Any) -> None:
     take, numbers = _nodes.Nodes._take_logs, itertools.count()
-    monkeypatch.setattr(_nodes.Nodes, "_take_logs", lambda self, logs: take(self, [x for x in logs if next(numbers) % 3]))
+
+    def losing(nodes: Any, logs: list[Any]) -> None:
+        take(nodes, [log for log in logs if next(numbers) % 3])
+
+    monkeypatch.setattr(_nodes.Nodes, "_take_logs", losing)
     own = noisy_trainer()
     with Cluster() as cluster:
         list(cluster.train(own.step, batches()))

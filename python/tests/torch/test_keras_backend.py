@@ -98,7 +98,8 @@ def test_machines_give_one_hash() -> None:
     hashes = set()
     for placement in {}, {"nodes": 2}:
         keras.utils.set_random_seed(SEED)
-        model = keras.Sequential([keras.Input((6, 6, 2)), Scale(), layers.Flatten(), layers.Dropout(0.1), layers.Dense(1)])
+        body = Scale(), layers.Flatten(), layers.Dropout(0.1), layers.Dense(1)
+        model = keras.Sequential([keras.Input((6, 6, 2)), *body])
         model.compile("adam", "mse")
         history = dlnode.keras.fit(model, *data(), batch_size=4, epochs=4, machines=2, verbose=0, **placement)
         hashes.add(history.model_sha256)
@@ -109,5 +110,5 @@ def test_machines_give_one_hash() -> None:
 def test_a_branch_in_python_is_refused() -> None:
     model = keras.Sequential([keras.Input((6, 6, 2)), layers.Flatten(), layers.Dense(1)])
     model.compile("sgd", lambda y, output: output.mean() if output.mean() > 0 else -output.mean())
-    with pytest.raises(dlnode.keras.TranslationError, match=r"test_keras_backend.py:\d+ `model.compile.*needs the value"):
+    with pytest.raises(dlnode.keras.TranslationError, match=r"backend.py:\d+ `model.compile.*needs the value"):
         dlnode.keras.fit(model, *data(), verbose=0)

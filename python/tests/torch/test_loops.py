@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import io
 import itertools
@@ -63,15 +64,19 @@ def test_a_loop_that_is_left_has_the_state_of_its_last_result(way: str) -> None:
     def program(cluster: Any) -> Any:
         own = trainer()
         scheduler = optim.lr_scheduler.ExponentialLR(own.optimizer, 0.9)
-        results = cluster.train(lambda batch: (own.step(batch), scheduler.step()), batches(40))
+
+        def results() -> Any:
+            return cluster.train(lambda batch: (own.step(batch), scheduler.step()), batches(40))
+
         if way == "keep":
-            list(itertools.islice(results, 7))
-        with pytest.raises(ZeroDivisionError):
-            for index, _ in enumerate(() if way == "keep" else [results, results := None][0]):
-                if index == 6 and way == "break":
+            kept = results()
+            list(itertools.islice(kept, 7))
+        with contextlib.suppress(LookupError):
+            for index, _ in enumerate(() if way == "keep" else results()):
+                if index == 6 and way == "raise":
+                    raise LookupError
+                if index == 6:
                     break
-                index / (index - 6)
-            raise ZeroDivisionError
         return own.state, scheduler.last_epoch, list(cluster.train(own.step, batches(2))), own.state
 
     compare(program)

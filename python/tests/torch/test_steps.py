@@ -41,7 +41,8 @@ def test_all_optimizers() -> None:
 def test_muon_trains_in_float32() -> None:
     def program(cluster: Any) -> Any:
         model = nn.Linear(6, 3, bias=False)
-        return list(cluster.train(Trainer(model, optim.Muon(model.parameters(), lr=0.01)).step, batches(3))), model.weight
+        own = Trainer(model, optim.Muon(model.parameters(), lr=0.01))
+        return list(cluster.train(own.step, batches(3))), model.weight
 
     with pytest.warns(DifferenceWarning, match="float32"):
         compare(program, tolerance=1e-3)
@@ -134,7 +135,8 @@ def test_any_nest_is_a_batch_or_a_result() -> None:
         def step(sample: Sample) -> Any:
             y = sample.extra["y"]
             loss = own.step((torch.from_numpy(sample.x) * sample.extra["scale"], y))
-            return {"pair": pair(loss, y), "count": len(y), "converted": (float(loss.detach()), int(y.sum())), "finite": torch.isfinite(loss), "none": None}
+            numbers = len(y), float(loss.detach()), int(y.sum())
+            return {"pair": pair(loss, y), "numbers": numbers, "finite": torch.isfinite(loss), "none": None}
 
         extras = ({"y": y, "scale": 1 + index / 4, "large": 2**40} for index, (_, y) in enumerate(batches()))
         samples = (Sample(x.numpy(), [str(x)] * 8, extra) for (x, _), extra in zip(batches(), extras))

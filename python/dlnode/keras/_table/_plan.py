@@ -41,7 +41,8 @@ def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directo
     answer["notes"].insert(0, pooling.describe(answer, [is_sgd(t.optimizer)]))
     if answer.get("sync", {}).get("local_steps", 1) > 1:
         return answer
-    answer["batch"] |= {"rate_factor": pooling.rate_factor(is_sgd(t.optimizer)), "rate_warmup": pooling.warmup(is_sgd(t.optimizer))}
+    answer["batch"]["rate_factor"] = pooling.rate_factor(is_sgd(t.optimizer))
+    answer["batch"]["rate_warmup"] = pooling.warmup(is_sgd(t.optimizer))
     if decay := weight_decay(pooling, t.optimizer):
         job["optimizer"] = {kind: fields | {"weight_decay": decay} for kind, fields in job["optimizer"].items()}
     return answer

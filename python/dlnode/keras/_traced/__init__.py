@@ -14,7 +14,6 @@ Begin with _job, which has these parts:
       _pooled                   the marks and the scaled rates for machines=
       _effects                  Python code that draws random numbers, or differs from call to call
       _state                    the variables, with their names and roles
-    _further                  the programs for fed batches of other shapes
     _logs                     the logs of a step, from the values of the job
     _eager                    whether a callback has changed the Python state that a step reads
     _stored                   those variables as the tensors of a checkpoint

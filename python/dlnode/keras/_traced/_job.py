@@ -16,6 +16,7 @@ import numpy as np
 
 from dlnode._data import _feeder
 from dlnode._data._encoding import Tensors
+from dlnode._data._further import Programs
 from dlnode._data._samples import InexactSamples, Samples, form_of, size_of
 from dlnode._graph._file import as_text, from_text
 from dlnode._graph._state import WEIGHT_ROLES
@@ -37,7 +38,6 @@ from dlnode.keras._traced._batches import for_step
 from dlnode.keras._traced._capture import capture
 from dlnode.keras._traced._eager import EagerSteps
 from dlnode.keras._traced._front import Front, find_front
-from dlnode.keras._traced._further import Programs
 from dlnode.keras._traced._logs import Logs, Shape, shape_of
 from dlnode.keras._traced._stored import initial_tensors, stored_tensors
 from dlnode.keras._variables import Tensor

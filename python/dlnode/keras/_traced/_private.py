@@ -143,7 +143,8 @@ def draw_seed(seed: Any) -> Any:
 def intercepted_conditions(replacement: Callable[..., Any]) -> Iterator[None]:
     """Intercept the function behind keras.ops.cond, under both of its names."""
     backend = importlib.import_module("keras.src.backend")
-    with intercepted(getattr(backend, "ops", backend).core, "cond", replacement), intercepted(backend, "cond", replacement):
+    core = getattr(backend, "ops", backend).core
+    with intercepted(core, "cond", replacement), intercepted(backend, "cond", replacement):
         yield
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import dataclasses
 import itertools
 import weakref
 from collections.abc import Callable, Iterator
@@ -14,7 +15,6 @@ import numpy as np
 import torch
 from torch.optim.optimizer import register_optimizer_step_pre_hook
 
-from dlnode._graph._arrays import Array
 from dlnode._graph._functions import POOL, Builder, Function, Value
 from dlnode._graph._prune import pruned, substituted, used_inputs
 from dlnode._refusals import TranslationError, require
@@ -176,25 +176,26 @@ def _traced(step: Step, recorder: Recorder, known: list[Any], inputs: list[Value
         before.append(outside.input)
         after.append(last.value)
 
-    key = Array(graph, recorder.key)
-    draws = used_inputs(pruned(Function([key.value], graph.ops, [*after, *results])))
-    next_key = (key + key.constant([0, 0, _DRAWS_OF_A_STEP])).value if draws else key.value
-    function = Function([*before, *inputs, key.value], b.ops + graph.ops, [*after, *results, next_key])
+    next_key = recorder.key
+    if used_inputs(pruned(Function([recorder.key], graph.ops, [*after, *results]))):
+        next_key = graph.apply("add", recorder.key, graph.constant([0, 0, _DRAWS_OF_A_STEP], "uint64"))
+    function = Function([*before, *inputs, recorder.key], b.ops + graph.ops, [*after, *results, next_key])
     function = substituted(function, constants)
     return Trace(variables, list(logs), lambda: Conversion(function, graph.violations, recorder.has_halves))
 
 
 def runnable(step: Step, trace: Trace) -> Runnable:
-    kind = step.kind
+    own = dataclasses.replace(step)  # the check changes its kind afterwards
 
     def run(values: list[Any], arrays: list[Any]) -> tuple[list[Any], Logs]:
-        saved, own = [variable.numpy() for variable in trace.variables], Step(**vars(step) | {"kind": kind})
+        saved = [np.array(variable.numpy()) for variable in trace.variables]
         try:
             for variable, value in zip(trace.variables, values):
                 variable.assign(np.array(value))
             with _without_gradients(step.model):
-                logs = {name: log.detach().numpy().copy() for name, log in _call(own, [*map(torch.tensor, arrays)]).items()}
-            return [np.array(variable.numpy()) for variable in trace.variables], logs
+                logs = _call(own, list(map(torch.tensor, arrays)))
+            after = [np.array(variable.numpy()) for variable in trace.variables]
+            return after, {name: log.detach().numpy().copy() for name, log in logs.items()}
         finally:
             for variable, value in zip(trace.variables, saved):
                 variable.assign(value)

@@ -8,7 +8,8 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
       _numbers                  stands for a Python number that changes from batch to batch
       _optimizers               marks the gradients, and applies the rules of machines=
       _code                     the user's lines, and what their Python code does outside of any object
-    _reach                    the Python state that a step can reach, and the moments that it passes through
+    _batches, _variables      a batch as the step gets it; the tensors that the step reads and writes
+    _reach, _watch            the Python state that a step can reach; whether that has changed
     _steps                    a trace, and its program
     _check                    the comparison of that program with PyTorch
 

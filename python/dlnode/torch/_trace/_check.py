@@ -29,7 +29,7 @@ class Check:
 
     def __init__(self, recording: Recording, trace: Trace) -> None:
         self.recording, self.trace = recording, trace
-        self.step = trace.step(frozenset(variable for variable in trace.writes if variable.path.endswith(".grad")))
+        self.step = trace.step(frozenset(variable for variable in trace.writes if variable.is_gradient))
         self.layout = self.step.own_layout()
         self.names = {variable: self.layout.entries[index].name for variable, index in self.layout.places.items()}
         self.present = {value for op in self.step.function.ops for value in op.results}
@@ -93,7 +93,7 @@ class Check:
         first.undo()
         for variable in self.step.reads:
             if (tensor := variable.tensor_in(first.before)) is not None:
-                tensor.data = variable.from_stored(np.array(before[self.names[variable]])).to(tensor.dtype).contiguous()
+                tensor.data = variable.from_stored(np.array(before[self.names[variable]])).to(tensor.dtype)
         again = Recording(first.subject, first.batch)
         try:
             again.run()

@@ -20,9 +20,11 @@ from typing import Any, NamedTuple
 
 import torch
 
+import dlnode
 from dlnode._walk import is_installed
 
-_TORCH, _DLNODE = (os.path.dirname(file) + os.sep for file in (torch.__file__, os.path.dirname(os.path.dirname(__file__))))
+_TORCH, _DLNODE = (os.path.dirname(str(package.__file__)) + os.sep for package in (torch, dlnode))
+_WARNINGS = warnings.__name__, "_py_warnings"  # the modules that write those
 _CLOCKS = {time.time, time.monotonic, time.perf_counter, time.time_ns, time.perf_counter_ns}
 _TESTS_FOR_NAN = {"isnan", "isinf", "isfinite"}
 
@@ -154,9 +156,6 @@ class Observer:
         """Identifies the code of the user and of the optimizers that has run."""
         codes = (code for code in self.codes if _is_users(code.co_filename) or code.co_name == "zero_grad")
         return sorted((code.co_name, code.co_firstlineno) for code in codes)
-
-
-_WARNINGS = warnings.__name__, "_py_warnings"
 
 
 @contextlib.contextmanager

@@ -81,8 +81,8 @@ def compute(function: Callable[..., Any], *operands: Any, as_floats: bool = Fals
     """Apply a function of tensors with the types that Python has for numbers."""
     with _private.without_function_modes():
         dtype = torch.float64 if as_floats or any(map(_is_float, operands)) else torch.int64
-        tensors = (x.to(dtype) if isinstance(x, torch.Tensor) else torch.scalar_tensor(x, dtype=dtype) for x in operands)
-        return _as_number(function(*tensors))
+        scalars = (x if isinstance(x, torch.Tensor) else torch.scalar_tensor(x, dtype=dtype) for x in operands)
+        return _as_number(function(*(scalar.to(dtype) for scalar in scalars)))
 
 
 def _operator(name: str, is_reflected: bool = False) -> Callable[..., Any]:

@@ -32,7 +32,7 @@ POOLED_BATCHES = "pooled_batches"  # a key of each parameter group, so that a st
 class Optimizers:
     def __init__(self, recorder: Recorder, known: Sequence[Any], pooling: Pooling | None) -> None:
         self.recorder, self.known, self.pooling = recorder, known, pooling
-        self.gradients: list[tuple[torch.Tensor, Value, torch.Tensor]] = []  # a parameter, its mark, and the real values
+        self.gradients: list[tuple[torch.Tensor, Value, torch.Tensor]] = []  # a parameter, a mark and its values
         self.consumed: list[tuple[torch.Tensor, Array]] = []  # each parameter with the gradient that a step has used
         self.stepped: list[Any] = []
         self._thread = threading.get_ident()
@@ -50,8 +50,11 @@ class Optimizers:
                 stack.enter_context(_private.disabled(scaler))
             stack.enter_context(register_optimizer_step_pre_hook(self._before_step))
             stack.enter_context(register_optimizer_step_post_hook(self._after_step))
-            stack.callback(lambda: [running.close() for running in reversed(self._running)])
-            yield
+            try:
+                yield
+            finally:
+                while self._running:
+                    self._running.pop().close()
 
     def _hook_for(self, parameter: torch.Tensor) -> Callable[[Any], Any]:
         def hook(gradients: tuple[torch.Tensor | None]) -> Any:

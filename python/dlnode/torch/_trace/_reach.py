@@ -1,7 +1,7 @@
 """The Python state that a step can reach through its closure and its globals.
 
-A `Snapshot` names each place by a path, such as "model.fc.weight". It tells whether the state has changed since, and
-puts it back. It calls none of the user's code.
+A `Snapshot` names each place by a path, such as "model.fc.weight". It can put all of them back, and calls none of the
+user's code.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import collections
 import contextlib
 import functools
-import hashlib
 import io
 import logging
 import operator
@@ -18,12 +17,12 @@ import random
 import types
 import zlib
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 
+from dlnode._patching import without_collections
 from dlnode._walk import is_installed, is_library, is_of_library, is_scalar, nested_code
 from dlnode.torch import _private
 from dlnode.torch._trace._numbers import Number, is_plain
@@ -33,9 +32,11 @@ Scheduler = torch.optim.lr_scheduler.LRScheduler
 
 _MOST_ITEMS = 10_000  # of a container; a larger one is data, and only its length counts
 _MOST_OBJECTS = 200_000
-_SMALL_ARRAY, _LARGE_ARRAY = 1 << 14, 1 << 24  # bytes that are compared for each batch, and for each trace
+_LARGE_ARRAY = 1 << 24  # bytes up to which an array of NumPy is compared before and after a trace
 
 _SEQUENCES = list, collections.deque
+_INDEXED = tuple, *_SEQUENCES
+_USUAL_LEAVES = {bool, int, float, str, type(None)}
 _GENERATORS = random.Random, np.random.Generator, np.random.RandomState
 _CLOSED = torch.utils.data.DataLoader, torch.utils.data.Dataset, logging.Logger, io.IOBase, types.ModuleType
 _ABSENT: Any = object()
@@ -66,8 +67,12 @@ class Place(NamedTuple):
     value: Any  # at the time of the snapshot
     name: str | None  # by which code reads it, if it is an attribute or a variable
 
+    @property
+    def is_assignable(self) -> bool:
+        return not isinstance(self.container, tuple)
+
     def get(self) -> Any:
-        if isinstance(self.container, (tuple, *_SEQUENCES)):
+        if isinstance(self.container, _INDEXED):
             return self.container[self.key] if self.key < len(self.container) else _ABSENT
         return self.container.get(self.key, _ABSENT)
 
@@ -80,8 +85,7 @@ class Place(NamedTuple):
             self.container[self.key] = value
 
 
-@dataclass
-class _Holder:
+class Holder(NamedTuple):
     """The places of one container. It is whole if a new key would be a change too."""
 
     path: str
@@ -98,7 +102,9 @@ def numbers_in(value: Any) -> list[Any]:
     return list(items) if all(is_plain(item) or isinstance(item, Number) for item in items) else []
 
 
-def _is_leaf(value: Any) -> bool:
+def is_leaf(value: Any) -> bool:
+    if type(value) in _USUAL_LEAVES or isinstance(value, (dict, torch.Tensor)):
+        return type(value) in _USUAL_LEAVES or type(value) is Number
     return is_scalar(value) or bool(numbers_in(value)) or type(value) is tuple and all(map(is_scalar, value))
 
 
@@ -110,13 +116,13 @@ class Snapshot:
         self.optimizer_paths: set[str] = set()  # of the gradients and the states of optimizers
         self.objects: dict[int, tuple[str, Any]] = {}  # each with its first path, by id
         self.progress: dict[str, Any] = {}  # of what changes without an assignment, such as a random generator
-        self._holders: dict[int, list[_Holder]] = collections.defaultdict(list)  # by the id of their owner
+        self._holders: dict[int, list[Holder]] = collections.defaultdict(list)  # by the id of their owner
         self._roots, self._pending = list(roots.values()), collections.deque(roots.items())
-        self._watch: Watch | None = None
+        self.latest_watch: Any = None  # the cache of _watch.watch_of
         self._storages: list[Any] = []  # so that no other gets their ids
         self._aliases: dict[str, str] = {}
         self._globals: dict[tuple[int, str], object] = {}  # an owner for each, since several functions may name it
-        with _private.ignoring_subclasses():
+        with _private.ignoring_subclasses(), without_collections():
             self._walk()
 
     def all(self, kind: Any) -> list[Any]:
@@ -126,26 +132,21 @@ class Snapshot:
         path = self.objects[id(thing)][0] if id(thing) in self.objects else ""
         return self._aliases.get(path, path)
 
-    def watch(self, names: frozenset[str] | None, lifted: frozenset[str]) -> Watch:
-        """Return the part that code with some names can read, or else all. The numbers at the paths `lifted` may change."""
-        if not self._watch or (self._watch.names, self._watch.lifted) != (names, lifted):
-            self._watch = Watch(self, self._reached(names), names, lifted)
-        return self._watch
-
-    def _reached(self, names: frozenset[str] | None) -> list[_Holder]:
+    def reached(self, names: frozenset[str] | None) -> list[Holder]:
+        """Return the places that code with some names can read, or else all."""
         holders, seen, pending = [], set(), list(map(id, self._roots))
         while pending:
             if (owner := pending.pop()) not in seen:
                 seen.add(owner)
                 for holder in self._holders.get(owner, ()):
-                    places = [place for place in holder.places if names is None or not place.name or place.name in names]
-                    holders.append(_Holder(**vars(holder) | {"places": places}))
+                    places = [p for p in holder.places if names is None or not p.name or p.name in names]
+                    holders.append(holder._replace(places=places))
                     pending += (id(place.value) for place in places)
         return holders
 
     def restore(self) -> None:
         """Put back all places, also those that no step reads."""
-        _restore((holder for holders in self._holders.values() for holder in holders), None)
+        restore_all((holder for holders in self._holders.values() for holder in holders), None)
 
     # The walk
 
@@ -169,19 +170,21 @@ class Snapshot:
         for inner, key, name in members:
             while inner in self.places:  # as for variables of one name in two functions
                 inner += "'"
-            place = Place(inner, container, key, None, name)
-            places.append(place := place._replace(value=place.get()))
+            value = container[key] if isinstance(container, _INDEXED) else container.get(key, _ABSENT)
+            places.append(place := Place(inner, container, key, value, name))
             self.places[inner] = place
             if path in self.optimizer_paths:
                 self.optimizer_paths.add(inner)
-            if place.value is not _ABSENT and not _is_leaf(place.value):
+            if place.value is not _ABSENT and not is_leaf(place.value):
                 self._pending.append((inner, place.value))
-        is_named = bool(places) and places[0].name is not None
+        is_named = container is getattr(owner, "__dict__", None)
         length = len(container) if is_whole else 0
-        self._holders[id(owner)].append(_Holder(path, container, places, is_whole, is_named, length))
+        self._holders[id(owner)].append(Holder(path, container, places, is_whole, is_named, length))
 
     def _enter(self, path: str, thing: Any) -> None:
-        if isinstance(thing, torch.Tensor):
+        if type(thing) in (dict, collections.OrderedDict):  # most are the empty ones for the hooks of modules
+            self._enter_container(path, thing)
+        elif isinstance(thing, torch.Tensor):
             self._enter_tensor(path, thing)
         elif isinstance(thing, _GENERATORS):
             self.progress[path] = None if isinstance(thing, random.SystemRandom) else pickle.dumps(thing)
@@ -225,7 +228,7 @@ class Snapshot:
             self._enter_object(path, container)
 
     def _key_text(self, key: Any, index: int) -> str:
-        return repr(key) if _is_leaf(key) else self.objects.get(id(key), [f"key {index}"])[0]
+        return repr(key) if is_leaf(key) else self.objects.get(id(key), [f"key {index}"])[0]
 
     def _enter_function(self, function: types.FunctionType) -> None:
         code = function.__code__
@@ -258,7 +261,7 @@ class Snapshot:
     def _link(self, owner: Any, other: Any) -> None:
         """Let one object lead to another without a place."""
         pair = (other,)
-        self._holders[id(owner)].append(_Holder("", pair, [Place("", pair, 0, other, None)], False, False, 0))
+        self._holders[id(owner)].append(Holder("", pair, [Place("", pair, 0, other, None)], False, False, 0))
 
     def _enter_wrapper(self, path: str, wrapper: Any) -> None:
         for name in "__self__", "__func__", "fget", "func", "args", "keywords":
@@ -282,7 +285,6 @@ class Snapshot:
             self.optimizer_paths.add(f"{path}.state")
         members = [(f"{path}.{name}", name, name) for name in attributes if name not in merged]
         self._hold(thing, path, attributes, members, is_whole=True)
-        self._holders[id(thing)][-1].is_named = True
 
 
 def _has_schedulers(thing: Any) -> bool:
@@ -292,11 +294,11 @@ def _has_schedulers(thing: Any) -> bool:
 def _position(iterator: Any) -> Any:
     """Return something that changes when an iterator advances, as far as there is any."""
     if frame := getattr(iterator, "gi_frame", None):
-        return frame.f_lasti, [repr(x) if _is_leaf(x) else id(x) for x in frame.f_locals.values()]
+        return frame.f_lasti, [repr(x) if is_leaf(x) else id(x) for x in frame.f_locals.values()]
     return repr(iterator), operator.length_hint(iterator) if type(iterator).__module__ == "builtins" else 0
 
 
-def _restore(holders: Iterable[_Holder], names: Collection[str] | None) -> None:
+def restore_all(holders: Iterable[Holder], names: Collection[str] | None) -> None:
     with _private.ignoring_subclasses():
         for holder in holders:
             container, places = holder.container, holder.places
@@ -312,103 +314,3 @@ def _restore(holders: Iterable[_Holder], names: Collection[str] | None) -> None:
                         del container[key]
             for place in places:
                 place.set(place.value)
-
-
-class Watch:
-    """The part of a snapshot that a step may read.
-
-    Two parts with equal `signature` give the step the same trace, since their tensors differ at most in their values.
-    """
-
-    def __init__(self, snapshot: Snapshot, holders: list[_Holder], names: frozenset[str] | None, lifted: frozenset[str]) -> None:
-        self.snapshot, self.names, self.lifted, self._holders = snapshot, names, lifted, holders
-        places = [place for holder in holders for place in holder.places if place.path]
-        self.numbers = [place for place in places if place.path in lifted and numbers_in(place.value)]
-        with _private.ignoring_subclasses():
-            self.descriptions = {place.path: self._describe(place) for place in places}
-        self._sized = [holder.container for holder in holders if holder.is_whole]
-        self._lengths = [holder.length for holder in holders if holder.is_whole]
-        self.descriptions |= {f"the length of {h.path}": h.length for h in holders if h.is_whole and not h.is_named}
-        self.signature = hashlib.sha256(repr(sorted(self.descriptions.items())).encode()).digest()
-
-        free = {place.path for place in self.numbers}
-        fixed = [place for place in places if place.path not in free and not isinstance(place.container, tuple)]
-        in_dicts = [place for place in fixed if isinstance(place.container, dict)]
-        self._dicts, self._keys, self._values = ([place[field] for place in in_dicts] for field in (1, 2, 3))
-        self._others = [place for place in fixed if not isinstance(place.container, dict)]
-        self._arrays = [(place.value, place.value.tobytes()) for place in places if _is_small_array(place.value)]
-        self._leaves = [place.value for place in places if isinstance(place.value, torch.nn.Parameter)]
-        self._are_trained = self._read_trained()
-
-    def _describe(self, place: Place) -> str:
-        value = place.value
-        if place.path in self.lifted and numbers_in(value):
-            return f"numbers {[isinstance(x, (int, np.integer)) for x in numbers_in(value)]}"
-        if isinstance(value, torch.Tensor) and not torch.nn.parameter.is_lazy(value):
-            return f"{self.snapshot.path_of(value)} {value.dtype} {tuple(value.shape)} {value.requires_grad}"
-        if _is_leaf(value) or isinstance(value, (torch.dtype, torch.device)):
-            return repr(value)
-        if _is_small_array(value):
-            return f"{value.shape} {zlib.crc32(value.tobytes())}"
-        return f"{type(value).__name__} {getattr(value, '__qualname__', '') if _is_code(value) else ''}"
-
-    def _read_trained(self) -> list[bool]:
-        with _private.ignoring_subclasses():
-            return [leaf.requires_grad for leaf in self._leaves]
-
-    def is_current(self) -> bool:
-        """Report quickly whether nothing but the lifted numbers has been assigned since the snapshot."""
-        with _private.ignoring_subclasses():
-            return (
-                list(map(len, self._sized)) == self._lengths
-                and all(map(operator.is_, map(dict.get, self._dicts, self._keys), self._values))
-                and all(place.get() is place.value for place in self._others)
-                and all(array.tobytes() == before for array, before in self._arrays)
-                and self._read_trained() == self._are_trained
-            )
-
-    def changes(self, later: Watch) -> list[str]:
-        """Return the paths at which a later part has another description."""
-        paths = {**self.descriptions, **later.descriptions}
-        changed = [path for path in paths if self.descriptions.get(path) != later.descriptions.get(path)]
-        return sorted(changed, key=len)
-
-    def replaced_tensors(self, later: Watch) -> list[str]:
-        tensors = self.snapshot.tensors.items()
-        return [path for path, x in tensors if path in self.descriptions and later.snapshot.tensors.get(path) is not x]
-
-    def restore(self) -> None:
-        _restore(self._holders, self.names)
-
-
-def _is_small_array(value: Any) -> bool:
-    return isinstance(value, np.ndarray) and value.nbytes <= _SMALL_ARRAY and value.dtype != object
-
-
-def _is_code(value: Any) -> bool:
-    return isinstance(value, (types.FunctionType, types.BuiltinFunctionType, types.MethodType, type))
-
-
-class Moment:
-    """The Python state that a step may read, between two batches."""
-
-    def __init__(self, watch: Watch, schedulers: list[Any]) -> None:
-        self.watch = watch
-        self._numbers = [place.get() for place in watch.numbers]
-        self._schedulers = [(scheduler, dict(vars(scheduler))) for scheduler in schedulers]
-
-    def restore(self, present: Watch | None = None) -> None:
-        """`present` describes the state now, if that is known."""
-        if self.watch is not present:
-            self.watch.restore()
-        for place, value in zip(self.watch.numbers, self._numbers):
-            place.set(value)
-        for scheduler, attributes in self._schedulers:
-            vars(scheduler).clear()
-            vars(scheduler).update(attributes)
-
-    def changed_numbers(self) -> list[str]:
-        """Return the paths of the schedulers and the lifted numbers that have changed since."""
-        stepped = [s for s, before in self._schedulers if any(vars(s).get(k) is not v for k, v in before.items())]
-        numbers = [place.path for place, value in zip(self.watch.numbers, self._numbers) if place.get() != value]
-        return [*map(self.watch.snapshot.path_of, stepped), *numbers]

@@ -183,7 +183,7 @@ class Recording:
         for place in places:
             remedy = "Return the number, and keep it in the loop"
             cause = f"{self.line_of(place.path)}: the step keeps a number of its batch in {place.path}"
-            require(not isinstance(place.container, tuple), f"{cause}. {remedy}")
+            require(place.is_assignable, f"{cause}. {remedy}")
             self._take_effect(place, place.value)
         return self.subject.snapshot() if places else after
 
@@ -231,7 +231,9 @@ class Recording:
         reads = self._read_variables()
         writes = {self.variables.at(path, x, self.after): value for path, (x, value) in written.items()}
 
-        is_known = lambda variable: variable in counters or variable not in self.variables.written  # noqa: E731
+        def is_known(variable: Variable) -> bool:
+            return variable in counters or variable not in self.variables.written
+
         known = [value for variable, value in reads.items() if value.size == 1 and is_known(variable)]
         numbers = [*self._numbers, *(x for phase in self.phases for values in phase.inputs.values() for x in values)]
         scalar_ops, derivable = _scalars.derivable(self.graph.ops, [*known, *numbers])
@@ -352,11 +354,11 @@ class Recording:
 
     def _consumed(self, writes: dict[Variable, Value]) -> set[Variable]:
         gradients = ((p.grad, array) for p, array in self.optimizers.consumed if p.grad is not None)
-        paths = {self.after.path_of(gradient) for gradient, array in gradients if self.recorder.value(gradient) is array}
+        paths = {self.after.path_of(x) for x, array in gradients if self.recorder.value(x) is array}
         return {variable for variable in writes if variable.path in paths}
 
     def _is_disposable(self, variable: Variable, value: Value) -> bool:
-        if variable.path.endswith(".grad"):
+        if variable.is_gradient:
             return True
         is_assigned = variable.tensor_in(self.before) is not variable.tensor_in(self.after)
         is_of_batch = self.graph.sources[value] & (BATCH | POOLED) == BATCH
@@ -374,4 +376,5 @@ def _detached(leaf: Any) -> Any:
 
 
 def _global_generators() -> dict[str, Any]:
-    return {"the generator of random": random.getstate(), "the generator of np.random": pickle.dumps(np.random.get_state())}
+    of_numpy = pickle.dumps(np.random.get_state())
+    return {"the generator of random": random.getstate(), "the generator of np.random": of_numpy}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import itertools
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -17,6 +18,7 @@ from dlnode._graph._functions import POOL, Builder, Function, Op, Value
 from dlnode._graph._layouts import inverse, pick
 from dlnode._graph._prune import all_ops, pruned, substituted, used_inputs
 from dlnode._graph._state import Entry
+from dlnode._patching import without_collections
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import Place
@@ -38,6 +40,10 @@ class Variable:
     order: list[int]
     value: torch.Tensor | None  # before the batches that the nodes have now; None if one of these creates it
 
+    @property
+    def is_gradient(self) -> bool:
+        return self.path.endswith(".grad")
+
     def entry(self, name: str) -> Entry:
         return Entry(name, self.role, self.dtype, tuple(pick(self.shape, self.order)), None, self.path, False)
 
@@ -48,7 +54,7 @@ class Variable:
         return tensor.detach().permute(self.order).contiguous().numpy().astype(self.dtype, copy=False)
 
     def from_stored(self, array: Any) -> torch.Tensor:
-        return torch.from_numpy(array).permute(inverse(self.order))
+        return torch.from_numpy(array).permute(inverse(self.order)).contiguous()
 
     def tensor_in(self, snapshot: Snapshot) -> torch.Tensor | None:
         """Return what its place holds, unless that is another variable now."""
@@ -135,12 +141,12 @@ class Trace:
     def digest(self) -> str:
         """A hash of all that the trace does."""
         step = self.step(frozenset())
-        parts = [[[(guard.value, guard.expected) for guard in p.guards], *p.effects.items(), p.arguments, [*p.inputs]] for p in self.phases]
+        parts = [([guard[:2] for guard in p.guards], p.effects, p.arguments, list(p.inputs)) for p in self.phases]
         leaves: list[Any] = []
         map_leaves(leaves.append, self.returned)
         constants = [leaf for leaf, result in zip(leaves, self.results) if not result]
-        scalars = [(op.code, op.attributes) for op in self.scalar_ops]
-        return _hash(step.digest, [variable.path for variable in step.variables], parts, constants, scalars, self.functions)
+        paths, scalars = [variable.path for variable in step.variables], _described(Function([], self.scalar_ops, []))
+        return _hash(step.digest, paths, parts, constants, scalars, self.functions)
 
     def result(self, batch: Batch, own: Sequence[float], common: Sequence[float]) -> Any:
         """Return what the step returns for a batch, given the values that the nodes have reported."""
@@ -158,6 +164,18 @@ class Trace:
             return tensor.item() if result.is_number else tensor
 
         return map_leaves(leaf, self.returned)
+
+
+def _described(function: Function) -> list[Any]:
+    """Return all that defines a function. This is faster than its JSON form."""
+    values = itertools.chain(function.inputs, *(op.results for op in function.ops))
+    numbers = {value: number for number, value in enumerate(values)}
+    parts: list[Any] = [[(x.dtype, x.shape) for x in function.inputs], list(map(numbers.get, function.outputs))]
+    for op in function.ops:
+        attributes = op.attributes["data"].tobytes() if op.code == "constant" else op.attributes
+        result, bodies = op.results[0], list(map(_described, op.bodies))
+        parts.append((op.code, list(map(numbers.get, op.args)), result.dtype, result.shape, attributes, bodies))
+    return parts
 
 
 def _hash(*parts: Any) -> str:
@@ -202,7 +220,13 @@ class Step:
 
     @functools.cached_property
     def digest(self) -> str:
-        return hashlib.sha256(self.alone()).hexdigest()
+        """A hash that is equal for steps with the same program."""
+        trace, function = self.trace, self.function
+        inputs = [*self.reads.values(), *trace.tensors.values(), *trace.numbers, *filter(None, [trace.key])]
+        slots = [(v.entry(""), v in self.reads, v in self.writes) for v in self.variables]
+        counts = len(trace.tensors), trace.samples, [result.is_common for result in trace.logged]
+        described = _described(Function(inputs, function.ops, function.outputs))
+        return _hash([(*slot[0][1:4], *slot[1:]) for slot in slots], counts, list(trace.violations), described)
 
     def own_layout(self, pooled: int = 1) -> Layout:
         entries = [variable.entry(f"v/{index}") for index, variable in enumerate(self.variables)]
@@ -223,6 +247,7 @@ class Step:
         common = _report(b, results, layout.room, are_common=True)
         return self.program(layout, b.ops, {"results": own.value, "common": common.value}, row)
 
+    @without_collections()
     def program(
         self,
         layout: Layout,
@@ -241,17 +266,20 @@ class Step:
         replacements = {op.results[0]: op.args[0] for op in self.function.ops if op.code == POOL and layout.pooled == 1}
         replacements |= {value: state[index] for value, index in (given or {}).items()}
         for variable, value in self.reads.items():
-            index = layout.places.get(variable)
-            replacements[value] = b.constant(variable.stored(variable.value), value.dtype) if index is None else state[index]
+            if variable in layout.places:
+                replacements[value] = state[layout.places[variable]]
+            else:
+                replacements[value] = b.constant(variable.stored(variable.value), value.dtype)
         vector = Value("float64", (1 + len(trace.numbers),))
-        for index, value in enumerate([row, *trace.numbers]):
-            if value:
-                replacements[value] = b.convert(b.reshape(b.slice(vector, 0, index, index + 1), ()), value.dtype)
+        for index, number in enumerate([row, *trace.numbers]):
+            if number:
+                replacements[number] = b.convert(b.reshape(b.slice(vector, 0, index, index + 1), ()), number.dtype)
 
         tensors = list(trace.tensors.values()) + [Value("uint8", (1,))] * (not trace.samples)
         inputs = [*state, *tensors, vector, *filter(None, [trace.key])]
         written = {layout.places[variable]: value for variable, value in self.writes.items()}
-        outputs = [*(written.get(i, value) for i, value in enumerate(state)), *logs.values(), *trace.violations.values()]
+        outputs = [written.get(index, value) for index, value in enumerate(state)]
+        outputs += [*logs.values(), *trace.violations.values()]
         function = pruned(substituted(Function(inputs, b.ops + self.function.ops + more_ops, outputs), replacements))
         step = _file.FileStep(layout.kind, self.samples, list(logs), function, list(trace.violations))
         return _file.encode(layout.entries, [step])

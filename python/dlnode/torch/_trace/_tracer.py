@@ -22,6 +22,7 @@ import torch
 
 from dlnode._graph import _scalars
 from dlnode._graph._functions import Value
+from dlnode._patching import without_collections
 from dlnode._refusals import TranslationError, require, warn
 from dlnode._run._pooling import Pooling
 from dlnode.torch import _private
@@ -29,10 +30,11 @@ from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._check import Check
 from dlnode.torch._trace._optimizers import POOLED_BATCHES
-from dlnode.torch._trace._reach import Moment, Scheduler, Snapshot, Watch, numbers_in
+from dlnode.torch._trace._reach import Scheduler, Snapshot, numbers_in
 from dlnode.torch._trace._recording import Recording, Subject
 from dlnode.torch._trace._steps import Phase, Trace, Variable
 from dlnode.torch._trace._variables import Variables
+from dlnode.torch._trace._watch import Moment, Watch, watch_of
 
 _MOST_MISSES = 12  # batches of known forms in a row that each need a trace
 _MOST_TRACES = 256  # that are kept
@@ -83,7 +85,8 @@ class Tracer:
         self.overwritten: set[Variable] = set()
         self.changes_batches = False  # whether the step writes to the tensors that it gets
 
-        self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by the form of the batch
+        self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by form
+        self._placeholders: dict[Variable, Any] = {}
         self._misses, self._cause = 0, ""
         self._latest: tuple[Any, Trace] | None = None  # the form and the trace of the last batch
         self._counters: dict[Variable, Any] = {}  # the scalar variables whose values Python knows
@@ -92,7 +95,7 @@ class Tracer:
 
         self.snapshot = self._update_start = self.subject.snapshot()
         self._lift_settings()
-        self.first_moment = Moment(self.snapshot.watch(None, frozenset()), self.schedulers)
+        self.first_moment = Moment(Watch(self.snapshot, None, frozenset()), self.schedulers)
 
     def _lift_settings(self) -> None:
         """Rates change often, so they are inputs from the start."""
@@ -112,7 +115,7 @@ class Tracer:
         return self._watch(self.snapshot)
 
     def _watch(self, snapshot: Snapshot) -> Watch:
-        return snapshot.watch(self.names, self.subject.lifted)
+        return watch_of(snapshot, self.names, self.subject.lifted)
 
     def moment(self) -> Moment:
         return Moment(self.watch, self.schedulers)
@@ -120,7 +123,7 @@ class Tracer:
     def changes(self, watch: Watch) -> tuple[Snapshot, list[str], list[str]]:
         """Return the present state, the paths at which it differs from an earlier one, and those of new tensors."""
         now = self.subject.snapshot()
-        later = now.watch(watch.names, watch.lifted)
+        later = watch_of(now, watch.names, watch.lifted)
         return now, watch.changes(later), watch.replaced_tensors(later)
 
     def take(self, batch: Batch) -> Taken:
@@ -144,7 +147,7 @@ class Tracer:
             return
         now, changed, replaced = self.changes(self.watch)
         if replaced:
-            raise TranslationError(f"the source of the batches replaces the tensor {replaced[0]}. Let the batch bring it")
+            raise TranslationError(f"the source of the batches replaces {replaced[0]}. Let the batch bring that tensor")
         others = self._lift(changed, self.snapshot, now)
         if others:
             self._cause = f"the source of the batches changes {others[0]}, so each batch needs a trace of its own"
@@ -156,7 +159,7 @@ class Tracer:
 
         def has_numbers(path: str) -> bool:
             places = [snapshot.places.get(path) for snapshot in (before, after)]
-            return all(place and numbers_in(place.value) and not isinstance(place.container, tuple) for place in places)
+            return all(place and numbers_in(place.value) and place.is_assignable for place in places)
 
         if numbers := set(filter(has_numbers, paths)) - self.subject.lifted:
             self.subject.lifted |= numbers
@@ -231,11 +234,13 @@ class Tracer:
             if value.size != 1 or self._row and variable.role == "optimizer":
                 continue
             new, old, sofar = known.get(value), self._counters.get(variable), self._next_counters.get(variable)
-            is_sum = self._row and not any(x is None for x in (new, old, sofar)) and variable.dtype != "bool"
-            self._next_counters[variable] = sofar + (new - old) if is_sum else new
+            if self._row and new is not None and old is not None and sofar is not None and variable.dtype != "bool":
+                new = sofar + (new - old)
+            self._next_counters[variable] = new
 
     # New traces
 
+    @without_collections()
     def _record(self, batch: Batch) -> tuple[Trace, list[float]]:
         began = time.monotonic()
         self._misses = self._misses + 1 if batch.form in self._cached else 0
@@ -251,6 +256,7 @@ class Tracer:
                 recording.run()
             trace = recording.trace(set(self._counters))
             self._admit(recording, trace)
+            self._share_placeholders(trace)
         except BaseException:
             recording.undo()
             raise
@@ -261,6 +267,18 @@ class Tracer:
         self._remember(recording, trace)
         self.seconds += time.monotonic() - began
         return trace, numbers
+
+    def _share_placeholders(self, trace: Trace) -> None:
+        """Let the traces for all shapes leave the same gradients and activations, so that each keeps little memory."""
+        trace.after.restore()  # a check may have undone the step
+        is_changed = False
+        for variable in trace.disposable:
+            place, own = trace.after.places[variable.path], variable.tensor_in(trace.after)
+            if (first := self._placeholders.setdefault(variable, own)) is not own and place.is_assignable:
+                place.set(first)
+                is_changed = True
+        if is_changed:
+            trace.after = self.subject.snapshot()
 
     def _set_counters(self) -> None:
         """Give the tensors the values that the nodes will have, so that the step takes the same branches."""
@@ -283,7 +301,8 @@ class Tracer:
         self.names |= recording.observer.names
         self.read |= trace.reads.keys()
         self.overwritten |= trace.overwritten
-        self.of_batches |= {v for v, x in trace.writes.items() if recording.graph.sources[x] & (BATCH | RANDOM | NUMBER)}
+        sources, varying = recording.graph.sources, BATCH | RANDOM | NUMBER
+        self.of_batches |= {variable for variable, value in trace.writes.items() if sources[value] & varying}
         self.changes_batches |= recording.changes_batch
         self.variables.written |= trace.writes.keys()
         self.variables.require_apart(trace.after, self.read)

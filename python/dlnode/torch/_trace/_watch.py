@@ -1,0 +1,128 @@
+"""Tells quickly whether the Python state that a step reads has changed, and returns to an earlier moment of it."""
+
+from __future__ import annotations
+
+import hashlib
+import operator
+import types
+import zlib
+from typing import Any
+
+import numpy as np
+import torch
+
+from dlnode.torch import _private
+from dlnode.torch._trace._reach import Place, Snapshot, is_leaf, numbers_in, restore_all
+
+_SMALL_ARRAY = 1 << 14  # bytes up to which an array of NumPy is compared for each batch
+
+
+def watch_of(snapshot: Snapshot, names: frozenset[str] | None, lifted: frozenset[str]) -> Watch:
+    """Return the part that code with some names can read, or else all. The numbers at the paths `lifted` may change."""
+    watch: Watch | None = snapshot.latest_watch
+    if not watch or (watch.names, watch.lifted) != (names, lifted):
+        watch = snapshot.latest_watch = Watch(snapshot, names, lifted)
+    return watch
+
+
+class Watch:
+    """The part of a snapshot that a step may read.
+
+    Two parts with equal `signature` give the step the same trace, since their tensors differ at most in their values.
+    """
+
+    def __init__(self, snapshot: Snapshot, names: frozenset[str] | None, lifted: frozenset[str]) -> None:
+        self.snapshot, self.names, self.lifted = snapshot, names, lifted
+        self._holders = holders = snapshot.reached(names)
+        places = [place for holder in holders for place in holder.places if place.path]
+        self.numbers = [place for place in places if place.path in lifted and numbers_in(place.value)]
+        with _private.ignoring_subclasses():
+            self.descriptions = {place.path: self._describe(place) for place in places}
+        self._sized = [holder.container for holder in holders if holder.is_whole]
+        self._lengths = [holder.length for holder in holders if holder.is_whole]
+        counted = (holder for holder in holders if holder.is_whole and not holder.is_named)
+        self.descriptions |= {f"the length of {holder.path}": str(holder.length) for holder in counted}
+        self.signature = hashlib.sha256(repr(sorted(self.descriptions.items())).encode()).digest()
+
+        free = {place.path for place in self.numbers}
+        fixed = [place for place in places if place.path not in free and place.is_assignable]
+        in_dicts = [place for place in fixed if isinstance(place.container, dict)]
+        self._dicts, self._keys = [place.container for place in in_dicts], [place.key for place in in_dicts]
+        self._values = [place.value for place in in_dicts]
+        self._others = [place for place in fixed if not isinstance(place.container, dict)]
+        self._arrays = [(place.value, place.value.tobytes()) for place in places if _is_small_array(place.value)]
+        self._leaves = [place.value for place in places if isinstance(place.value, torch.nn.Parameter)]
+        self._are_trained = self._read_trained()
+
+    def _describe(self, place: Place) -> str:
+        value = place.value
+        if place.path in self.lifted and numbers_in(value):
+            return f"numbers {[isinstance(x, (int, np.integer)) for x in numbers_in(value)]}"
+        if isinstance(value, torch.Tensor) and not torch.nn.parameter.is_lazy(value):
+            return f"{self.snapshot.path_of(value)} {value.dtype} {tuple(value.shape)} {value.requires_grad}"
+        if is_leaf(value) or isinstance(value, (torch.dtype, torch.device)):
+            return repr(value)
+        if _is_small_array(value):
+            return f"{value.shape} {zlib.crc32(value.tobytes())}"
+        return f"{type(value).__name__} {getattr(value, '__qualname__', '') if _is_code(value) else ''}"
+
+    def _read_trained(self) -> list[bool]:
+        with _private.ignoring_subclasses():
+            return [leaf.requires_grad for leaf in self._leaves]
+
+    def is_current(self) -> bool:
+        """Report quickly whether nothing but the lifted numbers has been assigned since the snapshot."""
+        with _private.ignoring_subclasses():
+            return (
+                list(map(len, self._sized)) == self._lengths
+                and all(map(operator.is_, map(dict.get, self._dicts, self._keys), self._values))
+                and all(place.get() is place.value for place in self._others)
+                and all(array.tobytes() == before for array, before in self._arrays)
+                and self._read_trained() == self._are_trained
+            )
+
+    def changes(self, later: Watch) -> list[str]:
+        """Return the paths at which a later part has another description."""
+        paths = {**self.descriptions, **later.descriptions}
+        changed = [path for path in paths if self.descriptions.get(path) != later.descriptions.get(path)]
+        return sorted(changed, key=len)
+
+    def replaced_tensors(self, later: Watch) -> list[str]:
+        tensors = self.snapshot.tensors.items()
+        return [path for path, x in tensors if path in self.descriptions and later.snapshot.tensors.get(path) is not x]
+
+    def restore(self) -> None:
+        restore_all(self._holders, self.names)
+
+
+def _is_small_array(value: Any) -> bool:
+    return isinstance(value, np.ndarray) and value.nbytes <= _SMALL_ARRAY and value.dtype != object
+
+
+def _is_code(value: Any) -> bool:
+    return isinstance(value, (types.FunctionType, types.BuiltinFunctionType, types.MethodType, type))
+
+
+class Moment:
+    """The Python state that a step may read, between two batches."""
+
+    def __init__(self, watch: Watch, schedulers: list[Any]) -> None:
+        self.watch = watch
+        self._numbers = [place.get() for place in watch.numbers]
+        self._schedulers = [(scheduler, dict(vars(scheduler))) for scheduler in schedulers]
+
+    def restore(self, present: Watch | None = None) -> None:
+        """`present` describes the state now, if that is known."""
+        if self.watch is not present:
+            self.watch.restore()
+        for place, value in zip(self.watch.numbers, self._numbers):
+            place.set(value)
+        for scheduler, attributes in self._schedulers:
+            vars(scheduler).clear()
+            vars(scheduler).update(attributes)
+
+    def changed_numbers(self) -> list[str]:
+        """Return the paths of the schedulers and the lifted numbers that have changed since."""
+        stepped = [s for s, before in self._schedulers if any(vars(s).get(k) is not v for k, v in before.items())]
+        numbers = [place.path for place, value in zip(self.watch.numbers, self._numbers) if place.get() != value]
+        return [*map(self.watch.snapshot.path_of, stepped), *numbers]
