@@ -127,7 +127,8 @@ class Array:
 
 def common_type(*operands: Operand) -> str:
     """Return the widest type of the arrays, unless a number is of a wider kind."""
-    dtype = max((x.dtype for x in operands if isinstance(x, Array)), key=_PROMOTION.index)
+    dtypes = {x.dtype for x in operands if isinstance(x, Array)}
+    dtype = "int32" if dtypes == {"uint8", "int8"} else max(dtypes, key=_PROMOTION.index)
     if not dtype.startswith("float") and any(isinstance(x, float) for x in operands):
         return "float32"
     return "int64" if dtype == "bool" and any(type(x) is int for x in operands) else dtype

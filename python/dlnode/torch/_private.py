@@ -124,3 +124,18 @@ def as_if_compiling() -> contextlib.AbstractContextManager[None]:
         return original() if caller.partition(".")[0] in ("torch", "torchvision") else True
 
     return intercepted(torch.compiler, "is_compiling", is_compiling)
+
+
+def within_backward(mode: Any) -> contextlib.AbstractContextManager[None]:
+    """Let a function mode see the hooks and custom gradients of a backward pass, for which PyTorch suspends it."""
+
+    def run(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
+        with mode:
+            return original(*args, **options)
+
+    return intercepted(torch.autograd, "_engine_run_backward", run)
+
+
+def assert_later(condition: Any, message: str) -> None:
+    """Raise an error unless a scalar tensor is true, without giving its value to Python."""
+    torch._assert_async(condition, message)

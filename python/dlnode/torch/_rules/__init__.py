@@ -5,10 +5,14 @@
     _indices, _views          gathers and scatters; the operators whose results share memory
     _images                   convolutions, pooling and resampling
     _layers                   normalizations, softmax and losses, in the forms that divide well among microbatches
+    _special, _matrices       functions such as lgamma; linear systems
+    _ctc                      connectionist temporal classification
     _noise                    random numbers
     _recurrent                the loops of LSTM, GRU and RNN
+    _composites               functions that are written with simpler ones of PyTorch, which derives their gradients
 """
 
-from dlnode.torch._rules import _images, _indices, _layers, _noise, _pointwise, _sums
+from dlnode.torch._rules import _ctc, _images, _indices, _layers, _matrices, _noise, _pointwise, _special, _sums
 
-__all__ = ["_images", "_indices", "_layers", "_noise", "_pointwise", "_sums"]  # they fill the table
+# They fill the table.
+__all__ = ["_ctc", "_images", "_indices", "_layers", "_matrices", "_noise", "_pointwise", "_special", "_sums"]

@@ -20,6 +20,8 @@ from dlnode.torch._rules._table import RULES, rule
 
 Shape = tuple[int, ...]
 
+_LARGEST_DENSE = 512 * 512  # elements of the matrix that resamples an axis; a larger one is applied by gathers
+
 
 def kernel_order(rank: int) -> list[int]:
     """Return the transpose from PyTorch's order of a kernel to the one that the products read."""
@@ -53,6 +55,11 @@ class _Axis(NamedTuple):
         """The number of positions that the last window reads behind the input. It is negative if it leaves some."""
         return (self.outputs - 1) * self.stride + self.reach + 1 - self.inputs - self.padding
 
+    @property
+    def end_padding(self) -> int:
+        """The `output_padding` of a transposed convolution may leave room for a window that does not exist."""
+        return self.padding if self.padding - self.overhang < self.stride else self.overhang
+
 
 def _axes(inputs: Shape, outputs: Shape, *geometry: Sequence[int]) -> list[_Axis]:
     return list(map(_Axis, inputs, outputs, *(_for_each_axis(len(inputs), part) for part in geometry)))
@@ -72,7 +79,7 @@ class _Convolution:
 
     def forward(self, x: Array, w: Array) -> Array:
         n, shape = self.n, (self.y[0], *self.y[2:], self.y[1])
-        windows = [_window(a.taps, a.stride, a.padding, a.padding, a.dilation) for a in self.axes]
+        windows = [_window(a.taps, a.stride, a.padding, a.end_padding, a.dilation) for a in self.axes]
         roles = {"kernel": [n + 1, n, *range(n)], "feature_groups": self.groups}
         return self._product(x, w.transpose(kernel_order(n + 2)), shape, windows, **roles).move_axis(-1, 1)
 
@@ -158,13 +165,20 @@ def _places_of_maxima(image: Array, maxima: Array, axes: list[_Axis]) -> Array:
         offsets = constant_indices(image, taps * math.prod(sizes[number + 1 :]))
         places = places + offsets.reshape((*taps.shape, *[1] * (windows.rank - number - 3)))
     tap_axes = [2 + 2 * number for number in range(len(axes))]
-    is_maximum = windows.equal(windows.repeating(maxima, tap_axes)) | windows.not_equal(windows)
-    return where(is_maximum, places, math.prod(sizes)).reduce("minimum", tap_axes)
+    return _chosen(windows, maxima, places, tap_axes)
+
+
+def _chosen(windows: Array, maxima: Array, places: Array, axes: list[int]) -> Array:
+    """Return the place of the first maximum along some axes, or that of the last NaN."""
+    first = where(windows.equal(windows.repeating(maxima, axes)), places, 2**31 - 1).reduce("minimum", axes)
+    last = where(windows.not_equal(windows), places, 0).reduce("maximum", axes)
+    return where(maxima.equal(maxima), first, last)
 
 
 def _max_pool_backward(n: int, out: Array, gradient: Array, x: Array, *geometry: Any) -> Array:
     image, window = _channels_last(x, n), _pooling_window(_pooled_axes(n, x, gradient, *geometry[:4]))
-    spread = image.op("select_and_scatter", [_channels_last(gradient, n)], image.shape, combiner="maximum", window=window)
+    gradient = _channels_last(gradient, n)
+    spread = image.op("select_and_scatter", [gradient], image.shape, combiner="maximum", window=window)
     return _channels_first(spread, out)
 
 
@@ -187,8 +201,7 @@ def _adaptive_max_pool(n: int, outs: list[Array], x: Array, size: Any) -> list[A
         taps = [*[None] * axis, constant_indices(x, np.minimum(first + np.arange((end - first).max()), end - 1))]
         windows, places = take(cells, taps), take(places, taps)
         cells = windows.reduce("maximum", [axis + 1])
-        is_maximum = windows.equal(windows.repeating(cells, [axis + 1]))
-        places = where(is_maximum, places, math.prod(x.shape[-n:])).reduce("minimum", [axis + 1])
+        places = _chosen(windows, cells, places, [axis + 1])
     return [cells, places]
 
 
@@ -205,33 +218,85 @@ def _adaptive_max_pool_backward(n: int, out: Array, gradient: Array, x: Array, p
 # Operators that are linear along each spatial axis
 
 
-def _resample(x: Array, axis: int, matrix: Any) -> Array:
-    """Multiply one axis by a matrix [before, after]."""
-    before, after = matrix.shape
+class _Matrix(NamedTuple):
+    """The elements of a sparse matrix [before, after] that are not 0."""
+
+    before: int
+    after: int
+    rows: Any
+    columns: Any
+    weights: Any
+
+    def transposed(self) -> _Matrix:
+        return _Matrix(self.after, self.before, self.columns, self.rows, self.weights)
+
+    @property
+    def has_blocks(self) -> bool:
+        """Whether it repeats each element equally often, or adds equally many neighbors, with one factor."""
+        tall = self if self.before >= self.after else self.transposed()
+        if tall.before % tall.after or len(tall.rows) != tall.before:
+            return False
+        return bool((tall.rows // (tall.before // tall.after) == tall.columns).all() and np.ptp(tall.weights) == 0)
+
+    def by_columns(self) -> tuple[Any, Any]:
+        """Return the rows and the weights as arrays [taps, after]. A column with fewer has weights of 0."""
+        order, counts = np.argsort(self.columns, kind="stable"), np.bincount(self.columns, minlength=self.after)
+        columns = self.columns[order]
+        taps = np.arange(len(order)) - (np.cumsum(counts) - counts)[columns]
+        rows, weights = np.zeros((counts.max(), self.after), "int32"), np.zeros((counts.max(), self.after))
+        rows[taps, columns], weights[taps, columns] = self.rows[order], self.weights[order]
+        return rows, weights
+
+
+def _resample(x: Array, axis: int, matrix: _Matrix) -> Array:
+    """Multiply one axis by a matrix."""
+    before, after = matrix.before, matrix.after
     head, tail, few, many = x.shape[:axis], x.shape[axis + 1 :], min(before, after), max(before, after)
-    blocks = np.repeat(np.eye(few), many // few, axis=int(after > before))
-    if np.array_equal(matrix, blocks * matrix[0, 0]):
+    if matrix.has_blocks:
         split = (*head, few, many // few, *tail)
         if after > before:
             x = x.spread(split, [i + (i > axis) for i in range(x.rank)]).reshape((*head, after, *tail))
         elif after < before:
             x = x.reshape(split).sum([axis + 1])
-        return x if matrix[0, 0] == 1 else x * matrix[0, 0]
-    if ((matrix == 1).sum(0) == 1).all() and np.count_nonzero(matrix) == after:
-        return take(x, [*[None] * axis, constant_indices(x, matrix.argmax(0))])
-    return x.constant(matrix).spread((*head, before, after), [axis, axis + 1]).dot(x, axis, axis, batch=axis)
+        return x if matrix.weights[0] == 1 else x * float(matrix.weights[0])
+    rows, weights = matrix.by_columns()
+    if len(rows) == 1 and (weights == 1).all():
+        return take(x, [*[None] * axis, constant_indices(x, rows[0])])
+    if before * after <= _LARGEST_DENSE:
+        dense = np.zeros((before, after))
+        dense[matrix.rows, matrix.columns] = matrix.weights
+        return x.constant(dense).spread((*head, before, after), [axis, axis + 1]).dot(x, axis, axis, batch=axis)
+    taps = take(x, [*[None] * axis, constant_indices(x, rows)])
+    return (taps * x.constant(weights).spread(taps.shape, [axis, axis + 1])).sum([axis])
+
+
+def _reach(name: str, size: int, axis: int, arguments: tuple[Any, ...]) -> int:
+    """Return a bound on the length of the part of an axis that one result reads."""
+    if "pad" in name or "nearest" in name:
+        return 1
+    given = arguments[0][axis % len(arguments[0])]  # the size of the window, or that of the result
+    return int(min(size, given if name.startswith("avg_pool") else 4 * math.ceil(size / given) + 2))
 
 
 @functools.lru_cache(maxsize=256)
-def _matrices(name: str, sizes: Shape, arguments: tuple[Any, ...]) -> list[Any]:
-    """Return the matrix of each axis. The real operator shows it on unit vectors, with all its conventions."""
+def _matrices(name: str, sizes: Shape, arguments: tuple[Any, ...]) -> list[_Matrix]:
+    """Return the matrix of each axis. The real operator shows it, with all its conventions.
+
+    It gets combs, whose teeth are so far apart that each result reads at most one. Teeth of the height 1 give the
+    weights, and teeth with the height of their positions give the rows.
+    """
     matrices = []
     for axis, size in enumerate(sizes):
-        along = [size, *(size if other == axis else 1 for other in range(len(sizes)))]
-        units = torch.eye(size, dtype=torch.float64).view(along).expand(1, size, *sizes).contiguous()
-        images = getattr(torch.ops.aten, name)(units, *arguments)[0].movedim(1 + axis, 1)
-        matrix = images.reshape(size, images.shape[1], -1)[:, :, 0]
-        matrices.append((matrix / matrix[:, 0].sum() if axis else matrix).numpy())  # the first has all factors
+        period, positions = _reach(name, size, axis, arguments), torch.arange(size, dtype=torch.float64)
+        combs = positions % period == torch.arange(period)[:, None]
+        along = [2 * period, *(size if other == axis else 1 for other in range(len(sizes)))]
+        images = torch.cat([combs, combs * positions]).view(along).expand(1, 2 * period, *sizes).contiguous()
+        images = getattr(torch.ops.aten, name)(images, *arguments)[0].movedim(1 + axis, 1)
+        weights, moments = images.reshape(2, period, images.shape[1], -1)[..., 0].numpy()
+        found = weights.nonzero()
+        rows = np.rint(moments[found] / weights[found]).astype("int64")
+        total = weights[:, 0].sum() if axis else 1  # the first axis has the factors of all
+        matrices.append(_Matrix(size, weights.shape[1], rows, found[1], weights[found] / total))
     return matrices
 
 
@@ -240,10 +305,12 @@ def _separable(name: str, n: int, is_backward: bool, out: Array, x: Array, *rest
         rest = rest[0], *rest[2:]  # without the shape of the input
     elif is_backward:
         rest = rest[1:] or (x.shape[-n:],)  # without the input
+    if not out.size:
+        return out.filled(0)
     arguments = tuple(tuple(part) if isinstance(part, list) else part for part in rest)
     image = _channels_last(x, n)
     for axis, matrix in enumerate(_matrices(name, (out if is_backward else x).shape[-n:], arguments), 1):
-        image = _resample(image, axis, matrix.T if is_backward else matrix)
+        image = _resample(image, axis, matrix.transposed() if is_backward else matrix)
     return _channels_first(image, out)
 
 

@@ -5,12 +5,13 @@ The format clamps an index that is out of range, where PyTorch raises an error. 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import numpy as np
 
-from dlnode._graph._arrays import Array, Operand, concatenate, where
+from dlnode._graph._arrays import Array, Operand, apply, concatenate, where
 from dlnode._graph._functions import Unsupported, Value, for_type, identity
 from dlnode.torch._rules._table import RULES, forbid, rule, with_axis
 
@@ -105,6 +106,19 @@ def _embedding(out: Array, table: Array, ids: Array, padding: int, scales: bool,
     return take(table, [checked(ids, table.shape[0])])
 
 
+@rule("embedding_renorm")
+def _embedding_renorm(out: Array, table: Array, ids: Array, limit: float, order: float) -> Array:
+    ids = checked(ids, table.shape[0], wraps=True)
+    rows = take(table, [ids])
+    sizes = apply("abs", rows)
+    if order == math.inf:
+        norms = sizes.reduce("maximum", [ids.rank])
+    else:
+        norms = apply("power", apply("power", sizes, order).sum([ids.rank]), 1 / order)
+    factors = where(norms > limit, limit / (norms + 1e-7), 1)
+    return put(table, [ids], rows * rows.repeating(factors, [ids.rank]))
+
+
 @rule("embedding_dense_backward")
 def _embedding_backward(out: Array, gradient: Array, ids: Array, rows: int, padding: int, scales: bool) -> Array:
     ids = ids.astype("int32")
@@ -159,18 +173,43 @@ def _scatter(
         x = _put_along(x, axis, ids, like.filled(identity(combiner, x.dtype)), "replace")
     result = _put_along(x, axis, ids, new, combiner)
     if reduce == "mean":
-        result /= _put_along(x.filled(include_self), axis, ids, like.filled(1), "add").at_least(1)
+        counts = _put_along(x.filled(include_self), axis, ids, like.filled(1), "add").at_least(1)
+        result = (result if x.value.is_float else where(result < 0, result - counts + 1, result)) / counts  # floored
     return result.reshape(out.shape)
 
 
 RULES["scatter_add"] = lambda *args: _scatter(*args, reduce="add")  # type: ignore[misc]
 
 
+@rule("index_reduce")
+def _index_reduce(out: Array, x: Array, dim: int, ids: Array, new: Array, *how: Any, **options: Any) -> Array:
+    new = with_axis(new)
+    return _scatter(out, x, dim, with_axis(ids).spread(new.shape, [dim % new.rank]), new, *how, **options)
+
+
+@rule("put")
+def _put(out: Array, x: Array, ids: Array, new: Array, accumulate: bool) -> Array:
+    flat, combiner = x.reshape([x.size]), "add" if accumulate else "replace"
+    return put(flat, [checked(ids, x.size, wraps=True)], new.reshape(ids.shape), combiner).reshape(out.shape)
+
+
+def _ranks(mask: Array) -> Array:
+    """Return for each true element how many are before it."""
+    flat = mask.reshape([mask.size]).astype("int32")
+    return (flat.op("cumulative", [], flat.shape, combiner="add") - 1).reshape(mask.shape)
+
+
 @rule("masked_scatter")
 def _masked_scatter(out: Array, x: Array, mask: Array, new: Array) -> Array:
-    flat = mask.broadcast_to(out.shape).reshape([out.size]).astype("int32")
-    places = flat.op("cumulative", [], flat.shape, combiner="add") - 1
-    return where(mask, take(new.reshape([new.size]), [places]).reshape(out.shape), x)
+    places = _ranks(mask.broadcast_to(out.shape))
+    forbid(places >= new.size, "the mask selects more elements than the source has")
+    return where(mask, take(new.reshape([new.size]), [places]), x)
+
+
+@rule("masked_scatter_backward")
+def _masked_scatter_backward(out: Array, gradient: Array, mask: Array, shape: Any) -> Array:
+    places = where(mask, _ranks(mask.broadcast_to(gradient.shape)), out.size)
+    return put(out.filled(0).reshape([out.size]), [places], gradient).reshape(out.shape)
 
 
 def constant_indices(like: Array, indices: Any) -> Array:

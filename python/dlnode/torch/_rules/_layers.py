@@ -77,6 +77,14 @@ def _layer_norm_backward(
     return [of_x, (gradient * normalized).sum(rows), gradient.sum(rows)]
 
 
+@rule("_weight_norm_interface_backward")
+def _weight_norm_backward(outs: Any, gradient: Array, v: Array, length: Array, norm: Array, dim: int) -> list[Array]:
+    axes = [axis for axis in range(v.rank) if axis != dim]
+    direction = v / norm
+    along = (gradient * direction).sum(axes).reshape(length.shape)
+    return [(gradient - direction * along) * (length / norm), along]
+
+
 def _below_maximum(out: Array, x: Array, dim: int, least: float = -math.inf) -> tuple[Array, list[int]]:
     x = with_axis(x.astype(out.dtype))
     axes = [dim % x.rank]
@@ -142,3 +150,15 @@ def _nll_loss_backward(
     axis, classes, counts, weight = _classes(x, target, weights, ignored)
     each = where(counts, -weight * (gradient / total if reduction == _MEAN else gradient), 0)
     return where(x.positions(axis).equal(x.repeating(classes, [axis])), x.repeating(each, [axis]), 0)
+
+
+@rule("multi_margin_loss_backward")
+def _multi_margin_backward(out: Array, gradient: Array, x: Array, target: Array, *rest: Any) -> Array:
+    power, margin, weights, reduction = rest
+    x = x.reshape((target.size, x.size // target.size))
+    classes = checked(target.reshape((target.size, 1)), x.shape[1])
+    is_target, excess = x.positions(1).equal(classes), margin - take_along(x, 1, classes) + x
+    slopes = where(is_target | (excess <= 0), 0, excess * 2 if power == 2 else x.filled(1))
+    slopes = where(is_target, -x.repeating(slopes.sum([1]), [1]), slopes)
+    factors = gradient.reshape((gradient.size, 1)) / (x.size if reduction == _MEAN else x.shape[1])
+    return (slopes * (factors * take(weights, [classes]) if weights else factors)).reshape(out.shape)

@@ -8,11 +8,18 @@ from __future__ import annotations
 import math
 from typing import Any
 
+import numpy as np
+
 from dlnode._graph._arrays import Array, Operand, apply
-from dlnode._graph._functions import Unsupported
+from dlnode._graph._functions import Unsupported, Value
 from dlnode._graph._random import Generator
+from dlnode.torch._rules._indices import take_along
 from dlnode.torch._rules._sums import sort
-from dlnode.torch._rules._table import NOISE, rule
+from dlnode.torch._rules._table import NOISE, forbid, rule
+
+ALONG_AN_AXIS = "multinomial", "_sample_dirichlet"  # these get their tensors in PyTorch's order
+
+_TRIES = 8  # for a number of the gamma distribution; each is accepted with a probability above 0.95
 
 
 @rule("rand rand_like", NOISE)
@@ -54,17 +61,47 @@ def _cauchy(generator: Generator, out: Array, x: Array, median: float, scale: fl
 def _bernoulli(generator: Generator, out: Array, x: Array, p: Operand | None = None) -> Array:
     if isinstance(p, float) and p < 1:  # as in a dropout, which then needs no conversion to floats
         return out.of(generator.draw("uint32", out.shape)) < int(p * 2**32)
-    return out.of(generator.fraction("float32", out.shape)) < (x if p is None else p)
+    p = x if p is None else p
+    if isinstance(p, Array):
+        forbid(apply("not", (p >= 0) & (p <= 1)), "a probability is not between 0 and 1")
+    return out.of(generator.fraction("float32", out.shape)) < p
 
 
-def _integers(generator: Generator, out: Array, low: int, high: int | None) -> Array:
+def _integers(generator: Generator, out: Array, *limits: Any) -> Array:
+    low, high = (0, *limits)[-2:] if limits else (0, None)
     if high is None:
         raise Unsupported("random_ without an upper limit")
-    return out.of(generator.uniform(out.constant(low, "int64").value, out.constant(high, "int64").value, out.shape))
+    low, high = (out.of(Value("int64", ())).filled(limit).value for limit in (low, high))
+    return out.of(generator.uniform(low, high, out.shape))
 
 
-rule("randint", NOISE)(lambda generator, out, *args: _integers(generator, out, *(0, *args[:-1])[-2:]))
-rule("randint_like random", NOISE)(lambda generator, out, x, *args: _integers(generator, out, *(0, *(args or [None]))[-2:]))
+rule("randint", NOISE)(lambda generator, out, *args: _integers(generator, out, *args[:-1]))
+rule("randint_like random", NOISE)(lambda generator, out, x, *limits: _integers(generator, out, *limits))
+
+
+@rule("_standard_gamma", NOISE)
+def _gamma(generator: Generator, out: Array, concentration: Array, *_: Any) -> Array:
+    """Use the method of Marsaglia and Tsang for the concentration plus 1, and then lower it."""
+    tries = out.of(Value(out.dtype, (*out.shape, _TRIES)))
+    d, normal = tries.repeating(concentration + 2 / 3, [out.rank]), _standard(generator, tries)
+    root = 1 + normal * apply("rsqrt", 9 * d)
+    cube = root * root * root
+    is_accepted = -_exponential(generator, tries) < normal * normal / 2 + d * (1 - cube + apply("log", cube))
+    first = is_accepted.op("argmax", [], out.shape, "int32", axis=out.rank).reshape((*out.shape, 1))
+    drawn = take_along(d * cube, out.rank, first).reshape(out.shape)
+    return (drawn * apply("exp", -_exponential(generator, out) / concentration)).at_least(_tiny(out))
+
+
+@rule("_sample_dirichlet", NOISE)
+def _dirichlet(generator: Generator, out: Array, concentration: Array, *_: Any) -> Array:
+    """As in PyTorch, the ratios have 64 bits, and none is 0 or 1."""
+    parts, last = _gamma(generator, out.of(Value("float64", out.shape)), concentration.astype("float64")), out.rank - 1
+    shares = (parts / parts.repeating(parts.sum([last]), [last])).astype(out.dtype)
+    return shares.at_least(_tiny(out)).at_most(1 - float(np.finfo(out.dtype).epsneg))
+
+
+def _tiny(x: Array) -> float:
+    return float(np.finfo(x.dtype).tiny)
 
 
 @rule("randperm", NOISE)
@@ -76,6 +113,8 @@ def _permutation(generator: Generator, out: Array, count: int) -> Array:
 def _multinomial(generator: Generator, out: Array, weights: Array, count: int, has_replacement: bool) -> Array:
     """The class that wins a race of exponential clocks has the probability of its weight."""
     last = weights.rank - 1
+    forbid(apply("not", (weights >= 0) & (weights < math.inf)), "a probability is negative, infinite or NaN")
+    forbid(weights.sum([last]) <= 0, "all probabilities are 0")
     if not has_replacement and count > 1:
         return sort([weights], weights / _exponential(generator, weights), descending=True)[1].part(last, 0, count)
     weights = weights.spread((*out.shape, weights.shape[-1]), [*range(last), last + 1])

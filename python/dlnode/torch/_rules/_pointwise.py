@@ -12,11 +12,10 @@ from dlnode.torch._rules._table import RULES, forbid, rule
 
 _SAME = "abs floor ceil sqrt rsqrt exp expm1 log log1p tanh erf erfc sin cos tan maximum minimum atan2"
 _RENAMED = {
-    "neg": "negate", "sigmoid": "logistic", "round": "round_even", "mul": "multiply", "fmod": "remainder",
+    "neg": "negate", "sigmoid": "logistic", "round": "round_even", "mul": "multiply",
     "clamp_min": "maximum", "clamp_max": "minimum", "logical_not": "not", "logical_and": "and", "logical_or": "or",
     "logical_xor": "xor", "bitwise_not": "not", "bitwise_and": "and", "bitwise_or": "or", "bitwise_xor": "xor",
     "bitwise_left_shift": "shift_left", "__lshift__": "shift_left",
-    "bitwise_right_shift": "shift_right_arithmetic", "__rshift__": "shift_right_arithmetic",
 }  # fmt: skip
 _COMPARISONS = {
     "eq": "equal", "ne": "not_equal", "lt": "less", "le": "less_equal", "gt": "greater", "ge": "greater_equal",
@@ -34,9 +33,13 @@ def _logical(code: str, out: Array, *operands: Array) -> Array:
     return apply(code, *(x.astype("bool") for x in operands))
 
 
+def _kind(x: Array) -> str:
+    return x.dtype.removeprefix("u").rstrip("0123456789")
+
+
 def _compare(code: str, out: Array, x: Array, y: Operand) -> Array:
     """As in PyTorch, a scalar of the same kind takes the type of a tensor."""
-    if isinstance(y, Array) and x.value.is_float and y.value.is_float and bool(x.rank) != bool(y.rank):
+    if isinstance(y, Array) and _kind(x) == _kind(y) and bool(x.rank) != bool(y.rank):
         dtype = (x if x.rank else y).dtype
         x, y = x.astype(dtype), y.astype(dtype)
     return apply(code, x, y)
@@ -63,21 +66,47 @@ def _sub(out: Array, x: Operand, y: Operand, alpha: float = 1) -> Array:
     return out.filled(x) - _scaled(out.filled(y), alpha)
 
 
+@rule("bitwise_right_shift __rshift__")
+def _shift_right(out: Array, x: Operand, y: Operand) -> Array:
+    code = "shift_right_logical" if out.dtype.startswith("uint") else "shift_right_arithmetic"
+    return _in_type_of_result(code, out, x, y)
+
+
+@rule("trunc")
+def _trunc(out: Array, x: Array) -> Array:
+    return where(x < 0, apply("ceil", x), apply("floor", x)) if x.value.is_float else x
+
+
 @rule("div")
 def _div(out: Array, x: Operand, y: Operand, rounding_mode: str | None = None) -> Array:
     x, y = out.filled(x), out.filled(y)
     if not rounding_mode:
         return x / y
-    exact = (x - (_remainder(out, x, y) if rounding_mode == "floor" else apply("remainder", x, y))) / y
-    return _in_type_of_result("round_even", out, exact)
+    rest = _fmod(out, x, y)
+    if rounding_mode == "trunc":
+        return _trunc(out, x / y)
+    quotient = _in_type_of_result("round_even", out, (x - rest) / y)
+    quotient = where(_has_other_sign(rest, y), quotient - 1, quotient)
+    return where(y.equal(0), x / y, quotient)
+
+
+@rule("fmod")
+def _fmod(out: Array, x: Operand, y: Operand) -> Array:
+    """The result has the sign of x."""
+    if not out.value.is_float:
+        forbid(out.filled(y).equal(0), "an integer is divided by zero")
+    return _in_type_of_result("remainder", out, x, y)
 
 
 @rule("remainder")
 def _remainder(out: Array, x: Operand, y: Operand) -> Array:
     """The result has the sign of y."""
-    y = out.filled(y)
-    rest = apply("remainder", out.filled(x), y)
-    return where(rest.not_equal(0) & (rest < 0).not_equal(y < 0), rest + y, rest)
+    rest, y = _fmod(out, x, y), out.filled(y)
+    return where(_has_other_sign(rest, y), rest + y, rest)
+
+
+def _has_other_sign(rest: Array, y: Array) -> Array:
+    return rest.not_equal(0) & (rest < 0).not_equal(y < 0)
 
 
 @rule("pow")
@@ -137,11 +166,13 @@ def _normal_distribution(x: Array, approximate: str) -> Array:
 rule("rsub")(lambda out, x, y, alpha=1: _sub(out, y, x, alpha))
 rule("floor_divide")(functools.partial(_div, rounding_mode="floor"))
 rule("reciprocal")(lambda out, x: 1 / out.filled(x))
-rule("trunc")(lambda out, x: x - apply("remainder", x, 1))
+rule("fmax")(lambda out, x, y: where(x.not_equal(x) | (y > x), out.filled(y), out.filled(x)))
+rule("fmin")(lambda out, x, y: where(x.not_equal(x) | (y < x), out.filled(y), out.filled(x)))
 rule("addcmul")(lambda out, x, y, z, value=1: x + _scaled(out.filled(y), value) * z)
 rule("addcdiv")(lambda out, x, y, z, value=1: x + _scaled(out.filled(y), value) / z)
 rule("relu")(lambda out, x: x.at_least(0))
 rule("threshold_backward")(lambda out, gradient, x, threshold: where(x <= threshold, 0, gradient))
+rule("hardshrink_backward")(lambda out, gradient, x, limit: where(apply("abs", x) <= limit, 0, gradient))
 rule("sigmoid_backward")(lambda out, gradient, y: gradient * (1 - y) * y)
 rule("tanh_backward")(lambda out, gradient, y: gradient * (1 - y * y))
 rule("isnan")(lambda out, x: x.not_equal(x))
@@ -190,6 +221,16 @@ def _arange(out: Array, *limits: float) -> Array:
 def _cat(out: Array, parts: list[Array], dim: int) -> Array:
     filled = [part.astype(out.dtype) for part in parts if part.size]
     return concatenate(filled, dim % out.rank) if filled else out.filled(0)
+
+
+@rule("roll")
+def _roll(out: Array, x: Array, shifts: list[int], axes: list[int]) -> Array:
+    x = x if axes and x.rank else x.reshape([x.size])
+    for shift, dim in zip(shifts, axes or [0]):
+        axis, size = dim % x.rank, x.shape[dim]
+        cut = -shift % max(1, size)
+        x = concatenate([x.part(axis, cut, size), x.part(axis, 0, cut)], axis)
+    return x.reshape(out.shape)
 
 
 @rule("repeat")

@@ -6,15 +6,14 @@ import functools
 import math
 from typing import Any
 
-from dlnode._graph._arrays import Array, apply, where
-from dlnode._graph._functions import Value
+from dlnode._graph._arrays import Array, apply, common_type, concatenate, where
+from dlnode._graph._functions import Value, for_type
 from dlnode.torch._rules._table import RULES, axes_of, rule, with_axis
 
 
 def _reduce(combiner: str, out: Array, x: Array, dim: Any = None, keepdim: bool = False) -> Array:
     x = x.astype("bool" if combiner in ("and", "or") else out.dtype)
-    combiner = {"maximum": "or", "minimum": "and"}.get(combiner, combiner) if x.dtype == "bool" else combiner
-    return x.reduce(combiner, axes_of(x, dim)).reshape(out.shape)
+    return x.reduce(for_type(combiner, x.dtype), axes_of(x, dim)).reshape(out.shape)
 
 
 _COMBINERS = {"sum": "add", "prod": "multiply", "amax": "maximum", "amin": "minimum", "any": "or", "all": "and"}
@@ -76,12 +75,41 @@ for _name in "max", "min":
 
 
 def _cumulative(combiner: str, out: Array, x: Array, dim: int) -> Array:
-    x = with_axis(x.astype(out.dtype))
+    x, combiner = with_axis(x.astype(out.dtype)), for_type(combiner, out.dtype)
     return x.op("cumulative", [], x.shape, axis=dim % x.rank, combiner=combiner).reshape(out.shape)
 
 
 rule("cumsum")(functools.partial(_cumulative, "add"))
 rule("cumprod")(functools.partial(_cumulative, "multiply"))
+
+
+def _running_extreme(combiner: str, outs: list[Array], x: Array, dim: int) -> list[Array]:
+    """Of equal elements, the last one counts."""
+    x = with_axis(x)
+    extremes = _cumulative(combiner, x, x, dim)
+    records = where(x.equal(extremes) | x.not_equal(x), x.positions(dim % x.rank), 0)
+    return [part.reshape(outs[0].shape) for part in (extremes, _cumulative("maximum", records, records, dim))]
+
+
+rule("cummax")(functools.partial(_running_extreme, "maximum"))
+rule("cummin")(functools.partial(_running_extreme, "minimum"))
+
+
+def log_of_sum(*logarithms: Array) -> Array:
+    greatest = functools.reduce(Array.at_least, logarithms)
+    shift = where(apply("is_finite", greatest), greatest, 0)
+    return apply("log", functools.reduce(Array.__add__, (apply("exp", x - shift) for x in logarithms))) + shift
+
+
+@rule("logcumsumexp")
+def _logcumsumexp(out: Array, x: Array, dim: int) -> Array:
+    """Each round doubles the number of elements that a sum has."""
+    x = with_axis(x)
+    axis, size = dim % x.rank, x.shape[dim]
+    for level in range((size - 1).bit_length()):
+        sums = log_of_sum(x.part(axis, 2**level, size), x.part(axis, 0, size - 2**level))
+        x = concatenate([x.part(axis, 0, 2**level), sums], axis)
+    return x.reshape(out.shape)
 
 
 @rule("topk")
@@ -103,8 +131,10 @@ def sort(outs: list[Array], x: Array, dim: int = -1, descending: bool = False, s
 
 @rule("median.dim")
 def _median(outs: list[Array], x: Array, dim: int, keepdim: bool) -> list[Array]:
+    """Any NaN is the median."""
     x = with_axis(x)
-    return _kthvalue(outs, x, (x.shape[dim] + 1) // 2, dim, keepdim)
+    middle, greatest = _kthvalue(outs, x, (x.shape[dim] + 1) // 2, dim, keepdim), _extreme("max", outs, x, dim, keepdim)
+    return [where(greatest[0].equal(greatest[0]), *pair) for pair in zip(middle, greatest)]
 
 
 @rule("kthvalue")
@@ -113,14 +143,13 @@ def _kthvalue(outs: list[Array], x: Array, k: int, dim: int, keepdim: bool) -> l
     return [part.part(dim % x.rank, k - 1, k).reshape(outs[0].shape) for part in sort([x], x, dim)]
 
 
-rule("median")(lambda out, x: _median([out], x.reshape([x.size]), 0, False)[0])
+rule("median")(lambda out, x: _median([out, out], x.reshape([x.size]), 0, False)[0])
 
 
 @rule("searchsorted")
-def _searchsorted(
-    out: Array, edges: Array, x: Any, out_int32: bool = False, right: bool = False, side: str | None = None
-) -> Array:
-    x = x if isinstance(x, Array) else edges.constant(x, "float64")
+def _searchsorted(out: Array, edges: Array, x: Any, right: bool = False, side: str | None = None, **_: Any) -> Array:
+    """It counts edges, so their order does not matter."""
+    x = x if isinstance(x, Array) else edges.constant(x, common_type(edges, x))
     x, edges = x.reshape((*x.shape, 1)), edges.reshape((*edges.shape[:-1], 1, edges.shape[-1]))
     is_above = edges > x if right or side == "right" else edges >= x
     passed = where(is_above, 0, is_above.constant(1, "int32"))
@@ -133,9 +162,9 @@ rule("dot vdot")(lambda out, x, y: (x * y).sum())
 rule("bmm")(lambda out, x, y: x.dot(y, 2, 1, batch=1))
 
 
-@rule("addmm baddbmm")
+@rule("addmm baddbmm addbmm")
 def _addmm(out: Array, bias: Array, x: Array, y: Array, beta: float = 1, alpha: float = 1) -> Array:
-    product = x.dot(y, x.rank - 1, x.rank - 2, batch=x.rank - 2)
+    product = x.dot(y, x.rank - 1, x.rank - 2, batch=x.rank - 2).sum(range(x.rank - out.rank))
     product = product if alpha == 1 else product * alpha
     return product + (bias if beta == 1 else bias * beta) if beta else product
 

@@ -148,6 +148,12 @@ def _diagonal_backward(out: Array, gradient: Array, shape: Any, *args: Any) -> A
     return _diagonal(out.shape, [gradient.shape], *args)[0].put(out.filled(0), gradient)
 
 
+def at_index(axis: int, index: Array) -> View:
+    """Return the view of one position along an axis, which stays. The index is a valid one, of the shape [1]."""
+    indices = [*[None] * axis, index]
+    return View(lambda x: take(x, indices), lambda x, new: put(x, indices, new))
+
+
 def of_elements(shape: Shape, places: Any) -> View:
     """Return any view, given the row-major position of each of its elements in the parent."""
     size = int(np.prod(shape))

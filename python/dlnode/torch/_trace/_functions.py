@@ -7,7 +7,9 @@ import functools
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import numpy as np
 import torch
+from torch.distributions import constraints
 from torch.nn import functional
 from torch.nn.attention import SDPBackend, sdpa_kernel
 
@@ -15,6 +17,8 @@ from dlnode._graph._functions import Unsupported
 from dlnode._patching import intercepted
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
+from dlnode.torch._rules import _views
+from dlnode.torch._rules._composites import COMPOSITES
 from dlnode.torch._rules._recurrent import CELLS
 from dlnode.torch._trace import _numbers, _recurrent
 from dlnode.torch._trace._code import Place
@@ -54,6 +58,8 @@ class Functions(torch.overrides.TorchFunctionMode):
     def _call(self, function: Any, name: str, args: Any, kwargs: dict[str, Any]) -> Any:
         if name in CELLS and isinstance(args[3], bool):  # otherwise the sequences are packed
             return _recurrent.network(self.recorder, function, *args)
+        if composite := COMPOSITES.get(function):
+            return composite(*args, **kwargs)
         if special := getattr(self, f"_on_{name.strip('_')}", None):
             return special(function, *args, **kwargs)
         args, kwargs = _promoted(args, kwargs)
@@ -113,16 +119,54 @@ class Functions(torch.overrides.TorchFunctionMode):
     _on_as_tensor = _on_new_tensor = _on_tensor
 
     def _on_full(self, function: Any, *args: Any, **options: Any) -> Any:
+        args = (*args, options.pop("fill_value")) if "fill_value" in options and args else args
         fill = args[-1] if args else None
-        if not isinstance(fill, Tensor) or "fill_value" in options:
+        if not isinstance(fill, Tensor):
             return function(*args, **options)
-        return function(*args[:-1], 0.0 if fill.is_floating_point() else 0, **options).copy_(fill)
+        blank = 0.0 if fill.is_floating_point() else False if fill.dtype == torch.bool else 0
+        return function(*args[:-1], blank, **options).copy_(fill)
 
     _on_full_like = _on_new_full = _on_full
 
     def _on_getitem(self, function: Any, x: Tensor, index: Any) -> Any:
-        is_scalar = isinstance(index, Tensor) and not index.ndim and index.dtype == torch.int64
-        return function(x, index.view(1))[0] if is_scalar and not self._is_constant(index) else function(x, index)
+        """PyTorch would take the value of an index that is a scalar tensor."""
+        if not (found := self._scalar_index(x, index)):
+            return function(x, index)
+        axis, position, rest = found
+        part = x.index_select(axis, position)
+        with self.recorder.paused():
+            self.recorder.define_as_view(part, x, _views.at_index(axis, self.recorder.value(position)))
+        return self._on_getitem(function, part, rest)
+
+    def _on_setitem(self, function: Any, x: Tensor, index: Any, new: Any) -> None:
+        if not (found := self._scalar_index(x, index)):
+            function(x, index, new)
+            return
+        axis, position, rest = found
+        part = x.index_select(axis, position)
+        self._on_setitem(function, part, rest, new)
+        x.index_copy_(axis, position, part)
+
+    def _scalar_index(self, x: Tensor, index: Any) -> tuple[int, Tensor, tuple[Any, ...]] | None:
+        """Find a scalar that changes. Return its axis, it as a vector, and the index with 0 in its place."""
+        items = index if isinstance(index, tuple) else (index,)
+        for place, item in enumerate(items):
+            is_scalar = isinstance(item, Tensor) and not item.ndim and item.dtype in (torch.int32, torch.int64)
+            if is_scalar and not self._is_constant(item):
+                is_from_end = any(earlier is Ellipsis for earlier in items[:place])
+                axis = x.ndim - _indexed_axes(items[place:]) if is_from_end else _indexed_axes(items[:place])
+                position = torch.where(item < 0, item + x.shape[axis], item).long().view(1)
+                return axis, position, (*items[:place], 0, *items[place + 1 :])
+        return None
+
+    def _on_is_all_true(self, function: Any, condition: Tensor) -> Tensor:
+        """With this, the classes of torch.distributions check their arguments."""
+        holds = function(condition)
+        with self.recorder.paused():
+            is_true = bool(holds)
+        if is_true:
+            _private.assert_later(holds, "an argument of a distribution is invalid")
+        return torch.tensor(is_true)
 
     def _on_one_hot(self, function: Any, input: Tensor, num_classes: int = -1) -> Any:
         if num_classes < 0:
@@ -146,21 +190,17 @@ class Functions(torch.overrides.TorchFunctionMode):
             old.lerp_(new, momentum.to(old.dtype))
         return result
 
-    def _on_embedding_bag(self, function: Any, ids: Tensor, table: Tensor, offsets: Any = None, **options: Any) -> Any:
-        """The options come by name from torch.nn.functional."""
-        mode, weights, padding = options["mode"], options["per_sample_weights"], options["padding_idx"]
-        if ids.ndim == 2:
-            offsets = torch.arange(0, ids.numel(), ids.shape[1])
-        elif options["include_last_offset"]:
-            offsets = offsets[:-1]
-        ids, count = ids.flatten(), len(offsets)
-        bags = torch.searchsorted(offsets.long(), torch.arange(len(ids)), right=True) - 1
-        if padding is not None:
-            bags = bags.masked_fill(ids == padding % len(table), count)
-        rows = functional.embedding(ids, table, None, options["max_norm"], sparse=options["sparse"])
-        rows = rows if weights is None else rows * weights.reshape(-1, 1)
-        totals, places = rows.new_zeros(count + 1, rows.shape[1]), bags.unsqueeze(1).expand_as(rows)
-        return totals.scatter_reduce(0, places, rows, {"max": "amax"}.get(mode, mode), include_self=False)[:count]
+
+def _indexed_axes(items: Any) -> int:
+    """Return the number of the axes that some items of an index use."""
+    count = 0
+    for item in items:
+        item = torch.as_tensor(item) if isinstance(item, (list, np.ndarray)) else item
+        if isinstance(item, Tensor) and item.dtype in (torch.bool, torch.uint8):
+            count += item.ndim
+        elif item is not None and item is not Ellipsis and not isinstance(item, bool):
+            count += 1
+    return count
 
 
 def _stacked(data: Any) -> Tensor:
@@ -201,6 +241,10 @@ def recording(functions: Functions) -> Iterator[None]:
     def from_numpy(original: Any, array: Any) -> Any:
         return array if isinstance(array, Tensor) else original(array)  # the arrays of a batch are tensors
 
+    def is_positive_definite(_: Any, __: Any, matrix: Tensor) -> Any:
+        """PyTorch's own check branches on the symmetry."""
+        return constraints.symmetric.check(matrix) & (torch.linalg.cholesky_ex(matrix).info == 0)
+
     def refuse_wrapper(*_: Any, **__: Any) -> None:
         remedy = "Remove it and DistributedSampler, and start the script once, without torchrun"
         raise TranslationError(f"{Place.here()}: the model is wrapped in DistributedDataParallel. {remedy}")
@@ -211,7 +255,9 @@ def recording(functions: Functions) -> Iterator[None]:
         stack.enter_context(intercepted(torch.autocast, "__enter__", in_float32))
         stack.enter_context(intercepted(torch, "from_numpy", from_numpy))
         stack.enter_context(intercepted(torch.nn.parallel.DistributedDataParallel, "forward", refuse_wrapper))
+        stack.enter_context(intercepted(type(constraints.positive_definite), "check", is_positive_definite))
         stack.enter_context(_private.as_if_compiling())
+        stack.enter_context(_private.within_backward(functions))
         stack.enter_context(_numbers.accepted())
         stack.enter_context(torch.jit.optimized_execution(False))
         stack.enter_context(torch.random.fork_rng([]))

@@ -14,13 +14,13 @@ from typing import Any, NamedTuple
 
 import torch
 
-from dlnode._graph._arrays import Array
+from dlnode._graph._arrays import Array, apply
 from dlnode._graph._functions import TYPES, Unsupported, Value
 from dlnode._graph._layouts import inverse, memory_order, pick
 from dlnode._graph._random import Generator
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
-from dlnode.torch._rules import _layers, _views
+from dlnode.torch._rules import _layers, _noise, _views
 from dlnode.torch._rules._table import NOISE, RANDOM, RULES, VARIABLE, Graph, unsupported
 from dlnode.torch._rules._views import VIEWS, View
 from dlnode.torch._trace._code import Place, profiling, users_line
@@ -30,9 +30,11 @@ Key = tuple[Any, ...]
 
 HALVES = torch.float16, torch.bfloat16
 
-_OPTIONS = {"dtype", "layout", "device", "pin_memory", "memory_format", "non_blocking", "generator"}  # no rule gets these
+# No rule gets these.
+_OPTIONS = {"dtype", "layout", "device", "pin_memory", "memory_format", "non_blocking", "generator"}
 _ONLY_OF_SHAPES = {"is_same_size", "_has_compatible_shallow_copy_type", "_assert_tensor_metadata", "_assert_scalar"}
 _INDEXING = {"index", "index_put", "_index_put_impl"}
+_IN_TYPE_OF_OUT = {"sum", "prod", "mean", "cumsum", "cumprod", "arange", "linspace", "full", "rand", "randn"}
 _DRAWS_OF_AN_OPERATION = 4  # at most
 
 _DYNAMIC_SHAPE = "the shape of a result depends on the data, as for x[mask]. Multiply by the mask, or use torch.where"
@@ -59,6 +61,25 @@ def tensors_in(nest: Any) -> list[Tensor]:
     if isinstance(nest, (list, tuple)):
         return [tensor for item in nest for tensor in tensors_in(item)]
     return [nest] if isinstance(nest, Tensor) else []
+
+
+@contextlib.contextmanager
+def _refusing_on_errors(op: Any) -> Iterator[None]:
+    """PyTorch has accepted the arguments of an operator, so an error only shows that its translation lacks a case."""
+    try:
+        yield
+    except (Unsupported, TranslationError):
+        raise
+    except Exception as error:
+        raise Unsupported(f"the operator {op.overloadpacket} with these arguments") from error
+
+
+def _narrowed(array: Array, tensor: Tensor) -> Array:
+    """Return an array in the type of a tensor. The format keeps an integer of 16 bits in one of 32."""
+    array = array.astype(dtype_of(tensor))
+    if tensor.element_size() != 2 or array.value.is_float:
+        return array
+    return apply("shift_right_arithmetic", apply("shift_left", array, 16), 16) if tensor.is_signed() else array & 0xFFFF
 
 
 @dataclass(eq=False)
@@ -137,6 +158,11 @@ class Recorder(_private.DispatchMode):
         """Give a new tensor its value."""
         self._nodes[tensor.untyped_storage()] = {_form(tensor): _Node(array)}
 
+    def define_as_view(self, tensor: Tensor, parent: Tensor, view: View) -> None:
+        """Let a copy of some elements stand for a view of them. If that matters, the check sees a difference."""
+        node = self._node(parent)
+        self._nodes[tensor.untyped_storage()] = {_form(tensor): _Node(node.array, node, view)}
+
     def take_as_input(self, tensor: Tensor, source: int, order: Sequence[int]) -> Value:
         """Define a tensor by a new input, which has its axes in some order."""
         value = self.graph.input(dtype_of(tensor), pick(tensor.shape, order), source)
@@ -199,7 +225,7 @@ class Recorder(_private.DispatchMode):
             try:
                 return self._record(op, args, kwargs)
             except Unsupported as error:
-                raise TranslationError(f"{Place.here()}: {error.reason}") from None
+                raise TranslationError(f"{Place.here()}: {error.reason}") from error.__cause__
 
     def _record(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         signature = _private.signature(op)
@@ -223,24 +249,23 @@ class Recorder(_private.DispatchMode):
                 return self._view(op, VIEWS[name], full)
             if name in _INDEXING:
                 full = (args[0], self._without_masks(name, *args[:3]), *full[2:])
-            for table, apply in (NOISE, self._draw), (RULES, self._apply):
+            for table, follow in (NOISE, self._draw), (RULES, self._apply):
                 if rule := table.get(f"{name}.{signature.overload}", table.get(name)):
-                    return apply(op, rule, full, kwargs)
+                    return follow(op, rule, full, kwargs)
         return self._without_rule(op, args, kwargs)
 
     def _apply(self, op: Any, rule: Callable[..., Any], args: Any, kwargs: dict[str, Any]) -> Any:
         operands = self.value(args)
         options = {name: self.value(arg) for name, arg in kwargs.items() if name not in _OPTIONS}
         result = op(*args, **kwargs)
-        if not isinstance(result, (list, tuple)):
-            array = rule(self._like(result), *operands, **options)
-            if result is not None:
-                self._store(op, result, array)
-            return result
-        arrays = rule(list(map(self._like, result)), *operands, **options)
-        for tensor, array in zip(result, arrays):
-            if tensor is not None:
-                self._store(op, tensor, array)
+        with _refusing_on_errors(op):
+            if isinstance(result, (list, tuple)):
+                tensors, arrays = result, rule(list(map(self._like, result)), *operands, **options)
+            else:
+                tensors, arrays = [result], [rule(self._like(result), *operands, **options)]
+            for tensor, array in zip(tensors, arrays):
+                if tensor is not None:
+                    self._store(op, tensor, array)
         if _private.signature(op).name in _layers.WRITES_STATISTICS and arrays[-1]:
             for tensor, array in zip(args[3:5], arrays[-2:]):
                 self._node(tensor).write(array)
@@ -248,7 +273,7 @@ class Recorder(_private.DispatchMode):
 
     def _store(self, op: Any, tensor: Tensor, array: Array) -> None:
         assert array.shape == tuple(tensor.shape), f"{op} gives the shape {array.shape}, want {tuple(tensor.shape)}"
-        array = array.astype(dtype_of(tensor))
+        array = _narrowed(array, tensor)
         if _private.signature(op).is_in_place:
             self._node(tensor).write(array)
         else:
@@ -279,10 +304,12 @@ class Recorder(_private.DispatchMode):
 
         operands, result = self.value(args), op(*args, **kwargs)
         out, order = self._like(result), list(range(result.ndim))
-        if isinstance(operands[0], Array) and operands[0].shape == out.shape and "multinomial" not in op.name():
+        is_elementwise = _private.signature(op).name not in _noise.ALONG_AN_AXIS
+        if isinstance(operands[0], Array) and operands[0].shape == out.shape and is_elementwise:
             order = memory_order(operands[0].value)
             operands = [x.broadcast_to(out.shape).transpose(order) if isinstance(x, Array) else x for x in operands]
-        drawn = rule(generator, self._like(result.permute(order)), *operands).astype(out.dtype)
+        with _refusing_on_errors(op):
+            drawn = rule(generator, self._like(result.permute(order)), *operands).astype(out.dtype)
         self.noise[drawn.value] = result.permute(order).clone(memory_format=torch.contiguous_format)
         self._store(op, result, drawn.transpose(inverse(order)))
         return result
@@ -297,10 +324,11 @@ class Recorder(_private.DispatchMode):
         return result
 
     def _without_masks(self, name: str, x: Tensor, indices: Any, new: Tensor | None = None) -> list[Tensor | None]:
-        """Replace each mask by the positions that it has now, unless it only says where to write one value."""
-        given = tensors_in(indices)
-        if new is not None and len(given) == 1 and new.shape.numel() == 1 and indices[-1] is not None:
-            return list(indices)
+        """Replace each mask by the positions that it has now, unless it only says where to write one value or row."""
+        if new is not None and len(tensors_in(indices)) == 1 and indices[-1] is not None:
+            later_axes = x.ndim - (len(indices) - 1) - indices[-1].ndim
+            if new.shape[: max(0, new.ndim - later_axes)].numel() == 1:
+                return list(indices)
         replaced: list[Tensor | None] = []
         for index in indices:
             is_mask = index is not None and index.dtype in (torch.bool, torch.uint8)
@@ -319,8 +347,11 @@ class Recorder(_private.DispatchMode):
 
     def _write_outs(self, op: Any, names: list[str], args: Any, kwargs: dict[str, Any]) -> Any:
         outs = [kwargs[name] for name in names]
+        options = {name: arg for name, arg in kwargs.items() if name not in names}
+        if _private.signature(op).name in _IN_TYPE_OF_OUT and not options.get("dtype"):
+            options["dtype"] = outs[0].dtype
         with self:
-            results = op.overloadpacket(*args, **{name: arg for name, arg in kwargs.items() if name not in names})
+            results = op.overloadpacket(*args, **options)
             for out, result in zip(outs, tensors_in(results)):
                 out.resize_(result.shape).copy_(result)
         return outs[0] if len(outs) == 1 else tuple(outs)
@@ -340,8 +371,9 @@ class Recorder(_private.DispatchMode):
         operands, result = self.value(tensors_in([*args, *kwargs.values()])), op(*args, **kwargs)
         reals = list(result) if isinstance(result, (list, tuple)) else [result]
         try:
-            parts = self._decompose(op, args, kwargs)
-            arrays = self.value(parts if isinstance(parts, (list, tuple)) else [parts])
+            with _refusing_on_errors(op):
+                parts = self._decompose(op, args, kwargs)
+                arrays = self.value(parts if isinstance(parts, (list, tuple)) else [parts])
         except Unsupported:
             if not tensors_in(reals):
                 raise
@@ -355,6 +387,8 @@ class Recorder(_private.DispatchMode):
 
     def _instead(self, op: Any, real: Tensor, is_constant: bool, operands: list[Array]) -> Array:
         what = f"the operator {op.overloadpacket}"
+        if real.is_complex() or real.layout != torch.strided:
+            raise Unsupported(f"{what}, whose result is {'complex' if real.is_complex() else 'sparse'},")
         return self._constant(real) if is_constant else unsupported(self._like(real), what, *operands)
 
     def _decompose(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
@@ -397,7 +431,8 @@ class Recorder(_private.DispatchMode):
             return torch.ops.aten.index(x, [mask])
 
     def _op_pack_padded_sequence(self, op: Any, *_: Any) -> None:
-        raise Unsupported("a packed sequence", "Give the layer the padded batch, and pick the last timestep of each text")
+        remedy = "Give the layer the padded batch, and pick the last timestep of each text"
+        raise Unsupported("a packed sequence", remedy)
 
     def _op_resize(self, op: Any, tensor: Tensor, shape: Sequence[int], **options: Any) -> Tensor:
         if tuple(tensor.shape) == tuple(shape):

@@ -6,6 +6,7 @@ from typing import Any
 
 import torch
 
+from dlnode.torch import _private
 from dlnode.torch._rules._recurrent import Layer
 from dlnode.torch._trace._code import profiling, users_line
 from dlnode.torch._trace._recorder import Recorder
@@ -36,24 +37,36 @@ class _Layer(torch.autograd.Function):
     """PyTorch's own kernels compute the real tensors."""
 
     @staticmethod
-    def forward(context: Any, recorder: Recorder, function: Any, is_reversed: bool, count: int, *tensors: Tensor) -> Any:
+    def forward(context: Any, recorder: Recorder, function: Any, is_reversed: bool, count: int, *tensors: Any) -> Any:
+        context.recorder, context.form = recorder, (function, is_reversed, count)
+        context.save_for_backward(*tensors)
         with profiling(None), recorder.paused():
             recorder.graph.origin = context.origin = f"{function.__name__} at {users_line()}"
             x, *rest = recorder.value(tensors)
-            context.recorder, context.layer = recorder, Layer(function.__name__, x, rest[:count], rest[count:], is_reversed)
-            with torch.inference_mode(False), torch.enable_grad():
+            context.layer = Layer(function.__name__, x, rest[:count], rest[count:], is_reversed)
+            plainly_saved = torch.autograd.graph.saved_tensors_hooks(Tensor.detach, lambda tensor: tensor)
+            with torch.inference_mode(False), torch.enable_grad(), plainly_saved:  # hidden from a checkpoint
                 context.inputs = [tensor.detach().clone().requires_grad_() for tensor in tensors]
                 context.results = _compute(function, is_reversed, count, *context.inputs)
             return _recorded(recorder, context.results, context.layer.results)
 
     @staticmethod
-    @torch.autograd.function.once_differentiable
     def backward(context: Any, *gradients: Tensor) -> Any:
+        if torch.is_grad_enabled():
+            return None, None, None, None, *_unrolled_gradients(context, gradients)
         recorder = context.recorder
         with profiling(None), recorder.paused():
             recorder.graph.origin = context.origin
             real = torch.autograd.grad(context.results, context.inputs, gradients, retain_graph=True)
-            return None, None, None, None, *_recorded(recorder, real, context.layer.gradients(recorder.value(gradients)))
+            arrays = context.layer.gradients(recorder.value(gradients))
+            return None, None, None, None, *_recorded(recorder, real, arrays)
+
+
+def _unrolled_gradients(context: Any, gradients: Any) -> Any:
+    """Return gradients that have gradients themselves, as a penalty needs them."""
+    with _private.without_function_modes(), torch.backends.mkldnn.flags(enabled=False, allow_tf32=None):
+        inputs = [tensor.clone().requires_grad_() for tensor in context.saved_tensors]
+        return torch.autograd.grad(_compute(*context.form, *inputs), inputs, gradients, create_graph=True)
 
 
 def _compute(function: Any, is_reversed: bool, count: int, x: Tensor, *rest: Tensor) -> list[Tensor]:

@@ -1,0 +1,102 @@
+"""Functions of PyTorch that are written with simpler ones, so that PyTorch derives their gradients.
+
+Their own kernels read values, or have gradients that no decomposition covers. Each has the parameters of the original.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections.abc import Callable
+from typing import Any
+
+import torch
+from torch.nn import functional
+
+Tensor = torch.Tensor
+
+
+def _embedding_bag(ids: Tensor, table: Tensor, offsets: Any = None, **options: Any) -> Tensor:
+    """The options come by name from torch.nn.functional."""
+    mode, weights, padding = options["mode"], options["per_sample_weights"], options["padding_idx"]
+    if ids.ndim == 2:
+        offsets = torch.arange(0, ids.numel(), ids.shape[1])
+    elif options["include_last_offset"]:
+        offsets = offsets[:-1]
+    ids, count = ids.flatten(), len(offsets)
+    bags = torch.searchsorted(offsets.long(), torch.arange(len(ids)), right=True) - 1
+    if padding is not None:
+        bags = bags.masked_fill(ids == padding % len(table), count)
+    of_rows = {name: options[name] for name in ("max_norm", "norm_type", "scale_grad_by_freq", "sparse")}
+    rows = functional.embedding(ids, table, **of_rows)
+    rows = rows if weights is None else rows * weights.reshape(-1, 1)
+    totals, places = rows.new_zeros(count + 1, rows.shape[1]), bags.unsqueeze(1).expand_as(rows)
+    if mode != "max":
+        return totals.scatter_reduce(0, places, rows, mode, include_self=False)[:count]
+
+    # The first maximum gets the whole gradient. An empty bag takes a row of zeros.
+    maxima = totals.scatter_reduce(0, places, rows.detach(), "amax", include_self=False)
+    candidates = torch.where(rows < maxima.gather(0, places), len(ids), torch.arange(len(ids)).unsqueeze(1))
+    first = torch.full(totals.shape, len(ids)).scatter_reduce(0, places, candidates, "amin")
+    return functional.pad(rows, (0, 0, 0, 1)).gather(0, first[:count])
+
+
+def _rrelu(x: Tensor, lower: float, upper: float, training: bool, inplace: bool) -> Tensor:
+    slopes = torch.empty_like(x).uniform_(lower, upper) if training else (lower + upper) / 2
+    y = torch.where(x > 0, x, x * slopes)
+    return x.copy_(y) if inplace else y
+
+
+def _grid_sample(x: Tensor, grid: Tensor, mode: str, padding_mode: str, align_corners: bool | None) -> Tensor:
+    sizes, points = x.shape[2:], grid.flatten(1, -2).unbind(-1)[::-1]
+    taps = [_taps(point, size, mode, padding_mode, bool(align_corners)) for point, size in zip(points, sizes)]
+    pixels, terms = x.flatten(2), []
+    for corner in itertools.product(*taps):
+        place: Any = 0
+        for (position, _), size in zip(corner, sizes):
+            place = place * size + position
+        values = pixels.gather(2, place.unsqueeze(1).expand(-1, x.shape[1], -1))
+        terms.append(values * math.prod(weight for _, weight in corner).unsqueeze(1))
+    return sum(terms[1:], terms[0]).unflatten(2, grid.shape[1:-1])
+
+
+def _taps(point: Tensor, size: int, mode: str, padding: str, aligns: bool) -> list[tuple[Tensor, Tensor]]:
+    """Return the positions along one axis that each point reads, and their weights."""
+    point = (point + 1) * ((size - 1) / 2) if aligns else (point + 1) * (size / 2) - 0.5
+    point = point if mode == "bicubic" else _padded(point, size, padding, aligns)
+    floor = point.detach().floor()
+    if mode == "nearest":
+        taps = [(point.detach().round(), point.round() * 0 + 1)]
+    elif mode == "bilinear":
+        taps = [(floor, floor + 1 - point), (floor + 1, point - floor)]
+    else:
+        t = point - floor
+        weights = _far(t + 1), _near(t), _near(1 - t), _far(2 - t)
+        taps = [(_padded(floor + shift, size, padding, aligns), weight) for shift, weight in enumerate(weights, -1)]
+    return [(at.long().clamp(0, size - 1), torch.where((at >= 0) & (at < size), weight, 0)) for at, weight in taps]
+
+
+def _near(distance: Tensor) -> Tensor:
+    """The cubic kernel of Keys with a = -0.75, up to the distance 1."""
+    return (1.25 * distance - 2.25) * distance * distance + 1
+
+
+def _far(distance: Tensor) -> Tensor:
+    return ((-0.75 * distance + 3.75) * distance - 6) * distance + 3
+
+
+def _padded(point: Tensor, size: int, padding: str, aligns: bool) -> Tensor:
+    if padding == "zeros":
+        return point
+    low, span = (0, size - 1) if aligns else (-0.5, size)
+    if padding == "reflection" and span:
+        phase = (point - low).abs() % (2 * span)
+        point = torch.where(phase < span, phase, 2 * span - phase) + low
+    return torch.where(point <= 0, 0, torch.where(point >= size - 1, size - 1, point))  # without a gradient at the ends
+
+
+COMPOSITES: dict[Any, Callable[..., Tensor]] = {
+    functional.embedding_bag: _embedding_bag,
+    functional.grid_sample: _grid_sample,
+    functional.rrelu: _rrelu,
+}
