@@ -14,7 +14,6 @@ from typing import Any, NamedTuple
 import numpy as np
 import torch
 import torch.utils.checkpoint
-
 from dlnode._graph import _file
 from dlnode._graph._functions import UNSUPPORTED, Function, Op, Value
 from dlnode._graph._prune import pruned
@@ -23,8 +22,7 @@ from dlnode._refusals import TranslationError
 from dlnode._run._probe import run_step
 from dlnode.torch._trace._functions import Functions, recording
 from dlnode.torch._trace._recorder import Recorder, tensors_in
-
-Tensor = torch.Tensor
+from torch import Tensor
 
 TABLE = Path(__file__).with_suffix(".txt")
 
@@ -72,24 +70,33 @@ def read_table() -> list[Example]:
     return examples
 
 
-class _Inputs:
-    """Generates the tensors and layers of an example. With one seed, they are the same each time."""
+class Inputs:
+    """Generates the tensors and layers of an example.
 
-    def __init__(self, example: Example, seed: int, unrecorded: Callable[[], Any], flag: int = 0) -> None:
+    The seed fixes their shapes. The flag, 0 or 1, selects their values. An example is recorded with 0 and run with 1,
+    so that no value can become a constant unnoticed.
+    """
+
+    def __init__(self, example: Example, seed: int, flag: int, unrecorded: Any = contextlib.nullcontext) -> None:
         self.example, self.unrecorded = example, unrecorded
-        with unrecorded():
-            self.flag = torch.tensor(flag)
-        self.random = np.random.default_rng([seed, zlib.crc32(example.text.encode())])
+        self.shapes = np.random.default_rng([seed, zlib.crc32(example.text.encode())])
+        self.random = np.random.default_rng([flag, self.shapes.integers(2**31)])
         self.tensors: list[Tensor] = []
+        self.starts: list[Any] = []  # the first values of those
+        self.flag = self.given(flag)
+
+    def _add(self, tensors: Sequence[Tensor]) -> None:
+        self.tensors += tensors
+        self.starts += [tensor.detach().numpy().copy() for tensor in tensors]
 
     def _tensor(self, array: Any) -> Tensor:
         """Half of the tensors have their axes in another order in memory, often with the channels last."""
         order = list(range(array.ndim))
-        if array.ndim > 1 and self.random.random() < 0.5:
-            order = [0, *order[2:], 1] if self.random.random() < 0.5 else self.random.permutation(order).tolist()
+        if array.ndim > 1 and self.shapes.random() < 0.5:
+            order = [0, *order[2:], 1] if self.shapes.random() < 0.5 else self.shapes.permutation(order).tolist()
         with self.unrecorded():
             tensor = torch.tensor(np.array(array.transpose(order), order="C")).permute(np.argsort(order).tolist())
-            self.tensors.append(tensor.detach().requires_grad_(tensor.is_floating_point()))
+            self._add([tensor.detach().requires_grad_(tensor.is_floating_point())])
         return self.tensors[-1]
 
     def f(self, *shape: int, dtype: str = "float32") -> Tensor:
@@ -115,18 +122,20 @@ class _Inputs:
             module = make()
             for parameter in module.parameters():
                 parameter.data += torch.randn_like(parameter) / 10
-            self.tensors += [*module.parameters(), *module.buffers()]
+            self._add([*module.parameters(), *module.buffers()])
         return module
 
     def results(self) -> list[Tensor]:
         """Return the values of the example, then all inputs as it has left them, and then their gradients."""
         names = {"torch": torch, "nn": torch.nn, "F": torch.nn.functional, "aten": torch.ops.aten, "grad": _grad}
         names |= {"inf": math.inf, "nan": math.nan, "flag": self.flag}
-        names |= zip("abc", self.random.integers(2, 6, 3).tolist())
+        names |= zip("abc", self.shapes.integers(2, 6, 3).tolist())
         names |= {function: getattr(self, function) for function in ("f", "between", "among", "ids", "given", "layer")}
         used = {node.id for node in ast.walk(ast.parse(self.example.text)) if isinstance(node, ast.Name)}
         names |= {name: eval(_INPUTS[name], names) for name in sorted(used & _INPUTS.keys())}
 
+        with self.unrecorded():
+            torch.manual_seed(int(self.random.integers(2**31)))
         values = tensors_in(self.example.evaluate(names))
         assert values, "an example has a result"
         leaves = [tensor for tensor in self.tensors if tensor.requires_grad]
@@ -144,14 +153,14 @@ def _grad(y: Tensor, x: Tensor) -> Tensor:
     return torch.autograd.grad(y.square().sum(), x, create_graph=True)[0]
 
 
-def in_pytorch(example: Example, seed: int, flag: int = 0) -> list[Any]:
-    torch.manual_seed(seed)
-    return [tensor.detach().numpy() for tensor in _Inputs(example, seed, contextlib.nullcontext, flag).results()]
+def in_pytorch(inputs: Inputs) -> list[Any]:
+    return [tensor.detach().numpy() for tensor in inputs.results()]
 
 
 class Recorded(NamedTuple):
     ops: list[Op]
-    inputs: dict[Value, Any]
+    inputs: dict[Value, tuple[int, list[int]]]  # the number of each tensor, and the order of its axes
+    key: Value
     results: list[Value]
     violations: dict[str, Value]
 
@@ -160,10 +169,10 @@ def _memory_order(tensor: Tensor) -> list[int]:
     return sorted(range(tensor.ndim), key=lambda axis: -tensor.stride(axis))
 
 
-def record(example: Example, seed: int, flag: int = 0) -> Recorded:
-    """Raise TranslationError where a trace would. Only the program gets the flag."""
+def record(example: Example, seed: int) -> Recorded:
+    """Raise TranslationError where a trace would."""
     recorder = Recorder(_memory_order)
-    given = _Inputs(example, seed, recorder.paused)
+    given = Inputs(example, seed, 0, recorder.paused)
     with recording(Functions(recorder)):
         tensors = given.results()
     results = [x.astype("float64").value for x in recorder.value(tensors)]
@@ -173,10 +182,10 @@ def record(example: Example, seed: int, flag: int = 0) -> Recorded:
     reasons += [f"{op.origin}: {op.attributes['reason']}" for op in ops if op.code == UNSUPPORTED]
     if reasons:
         raise TranslationError(*reasons)
-    inputs = {x.input: x.before.permute(_memory_order(x.alias)).numpy() for x in recorder.outside.values()}
-    inputs |= {x.input: np.array(flag) for x in recorder.outside.values() if x.tensor is given.flag}
-    inputs[recorder.key] = np.array([seed, example.number, 0], "uint64")
-    return Recorded(ops, inputs, results, graph.violations)
+    numbers = {id(tensor.untyped_storage()): number for number, tensor in enumerate(given.tensors)}
+    outside = recorder.outside.values()
+    inputs = {x.input: (numbers[id(x.alias.untyped_storage())], _memory_order(x.alias)) for x in outside}
+    return Recorded(ops, inputs, recorder.key, results, graph.violations)
 
 
 class Computed(NamedTuple):
@@ -184,9 +193,12 @@ class Computed(NamedTuple):
     failures: list[str]  # the messages of the assertions that have failed
 
 
-def in_program(recordings: Sequence[Recorded]) -> list[Computed]:
+def in_program(recordings: Sequence[Recorded], given: Sequence[Inputs]) -> list[Computed]:
     """Run all recordings as one program, since each run is a process."""
-    inputs = {value: array for one in recordings for value, array in one.inputs.items()}
+    inputs = {}
+    for one, own in zip(recordings, given):
+        inputs |= {value: own.starts[number].transpose(order) for value, (number, order) in one.inputs.items()}
+        inputs[one.key] = own.random.integers(2**63, size=3, dtype="uint64")
     entries = [Entry(f"v/{i}", "weight", x.dtype, x.shape, None, "", False) for i, x in enumerate(inputs)]
     outputs = (value for one in recordings for value in (*one.results, *one.violations.values()))
     logs = {value: f"log {i}" for i, value in enumerate(outputs) if value.size}

@@ -11,11 +11,21 @@ from typing import Any
 import numpy as np
 import pytest
 import torch
-from rule_examples import TABLE, Computed, Example, Recorded, difference, in_program, in_pytorch, read_table, record
-
 from dlnode.torch import TranslationError
 from dlnode.torch._rules._table import NOISE, RULES
 from dlnode.torch._rules._views import VIEWS
+from rule_examples import (
+    TABLE,
+    Computed,
+    Example,
+    Inputs,
+    Recorded,
+    difference,
+    in_program,
+    in_pytorch,
+    read_table,
+    record,
+)
 
 SEED = int(os.environ.get("RULES_SEED", "0"))
 EXAMPLES = read_table()
@@ -49,13 +59,15 @@ def examples_of(section: str) -> list[Example]:
 
 @functools.cache
 def recordings_of(section: str) -> list[Recorded]:
-    return [record(example, SEED, flag=1) for example in examples_of(section)]
+    return [record(example, SEED) for example in examples_of(section)]
 
 
-def require_none(section: str, fault_of: Callable[[Example, Computed], str]) -> None:
-    pairs = zip(examples_of(section), in_program(recordings_of(section)))
-    faults = [f"{TABLE.name}:{one.number}: {fault}" for one, computed in pairs if (fault := fault_of(one, computed))]
-    assert not faults, "\n".join([f"with RULES_SEED={SEED}", *faults])
+def require_none(section: str, fault_of: Callable[[Computed, Any], str], eager: Callable[[Inputs], Any]) -> None:
+    given = [Inputs(example, SEED, 1) for example in examples_of(section)]
+    wanted = list(map(eager, given))
+    faults = map(fault_of, in_program(recordings_of(section), given), wanted)
+    lines = [f"{TABLE.name}:{one.example.number}: {fault}" for one, fault in zip(given, faults) if fault]
+    assert not lines, "\n".join(lines)
 
 
 @pytest.fixture(autouse=True)
@@ -65,17 +77,20 @@ def printing_seed() -> None:
 
 @pytest.mark.parametrize("section", [name for name in SECTIONS if name not in ("invalid", "random", "refused")])
 def test_values_and_gradients_are_those_of_pytorch(section: str) -> None:
-    require_none(section, lambda example, computed: difference(computed, in_pytorch(example, SEED)))
+    require_none(section, difference, in_pytorch)
 
 
 def test_an_assertion_fails_where_pytorch_raises_an_error() -> None:
-    def fault_of(example: Example, computed: Computed) -> str:
+    def failing_line(inputs: Inputs) -> str:
         with pytest.raises((IndexError, RuntimeError, ValueError)):
-            in_pytorch(example, SEED, flag=1)
-        is_named = any(f"{TABLE.name}:{example.number}:" in message for message in computed.failures)
+            in_pytorch(inputs)
+        return f"{TABLE.name}:{inputs.example.number}:"
+
+    def fault_of(computed: Computed, line: str) -> str:
+        is_named = any(line in message for message in computed.failures)
         return "" if is_named else f"the failed assertions are {computed.failures}"
 
-    require_none("invalid", fault_of)
+    require_none("invalid", fault_of, failing_line)
 
 
 def distance(x: Any, y: Any) -> float:
@@ -88,14 +103,14 @@ def distance(x: Any, y: Any) -> float:
 
 
 def test_random_numbers_have_the_distributions_of_pytorch() -> None:
-    def fault_of(example: Example, computed: Computed) -> str:
-        for number, (got, want) in enumerate(zip(computed.results, in_pytorch(example, SEED))):
+    def fault_of(computed: Computed, wanted: list[Any]) -> str:
+        for number, (got, want) in enumerate(zip(computed.results, wanted)):
             limit = math.sqrt(math.log(2 / 1e-6) / want.size)  # which chance exceeds once in a million times
             if got.shape != want.shape or not np.isfinite(got).all() or distance(got, want) > limit:
                 return f"result {number} has the mean {got.mean()}, want {want.mean()}"
         return ", ".join(computed.failures)
 
-    require_none("random", fault_of)
+    require_none("random", fault_of, in_pytorch)
 
 
 @pytest.mark.parametrize("example", examples_of("refused"), ids=lambda example: example.text)

@@ -5,15 +5,14 @@ Their own kernels read values, or have gradients that no decomposition covers. E
 
 from __future__ import annotations
 
+import functools
 import itertools
-import math
 from collections.abc import Callable
 from typing import Any
 
 import torch
+from torch import Tensor
 from torch.nn import functional
-
-Tensor = torch.Tensor
 
 
 def _embedding_bag(ids: Tensor, table: Tensor, offsets: Any = None, **options: Any) -> Tensor:
@@ -41,6 +40,11 @@ def _embedding_bag(ids: Tensor, table: Tensor, offsets: Any = None, **options: A
     return functional.pad(rows, (0, 0, 0, 1)).gather(0, first[:count])
 
 
+def _pdist(input: Tensor, p: float = 2) -> Tensor:
+    first, second = torch.triu_indices(len(input), len(input), 1)
+    return torch.linalg.vector_norm(input[first] - input[second], p, dim=1)
+
+
 def _rrelu(x: Tensor, lower: float, upper: float, training: bool, inplace: bool) -> Tensor:
     slopes = torch.empty_like(x).uniform_(lower, upper) if training else (lower + upper) / 2
     y = torch.where(x > 0, x, x * slopes)
@@ -56,7 +60,7 @@ def _grid_sample(x: Tensor, grid: Tensor, mode: str, padding_mode: str, align_co
         for (position, _), size in zip(corner, sizes):
             place = place * size + position
         values = pixels.gather(2, place.unsqueeze(1).expand(-1, x.shape[1], -1))
-        terms.append(values * math.prod(weight for _, weight in corner).unsqueeze(1))
+        terms.append(values * functools.reduce(torch.mul, (weight for _, weight in corner)).unsqueeze(1))
     return sum(terms[1:], terms[0]).unflatten(2, grid.shape[1:-1])
 
 
@@ -98,5 +102,6 @@ def _padded(point: Tensor, size: int, padding: str, aligns: bool) -> Tensor:
 COMPOSITES: dict[Any, Callable[..., Tensor]] = {
     functional.embedding_bag: _embedding_bag,
     functional.grid_sample: _grid_sample,
+    functional.pdist: _pdist,
     functional.rrelu: _rrelu,
 }

@@ -14,6 +14,7 @@ import numpy as np
 import torch
 
 from dlnode._graph._arrays import Array, where
+from dlnode._graph._functions import Unsupported
 from dlnode._graph._layouts import inverse, pick
 from dlnode.torch._rules._indices import constant_indices, take
 from dlnode.torch._rules._table import RULES, rule
@@ -107,6 +108,8 @@ class _Convolution:
 @rule("convolution _convolution")
 def _convolution(out: Array, x: Array, w: Array, bias: Array | None, *rest: Any) -> Array:
     *geometry, is_transposed, _, groups = rest[:6]
+    if not out.value.is_float:
+        raise Unsupported("a convolution of integers", "Convert them to floats")
     if is_transposed:
         y = _Convolution(out.shape, w.shape, x.shape, groups, *geometry).input_gradient(x, w)
     else:
@@ -270,9 +273,13 @@ def _resample(x: Array, axis: int, matrix: _Matrix) -> Array:
     return (taps * x.constant(weights).spread(taps.shape, [axis, axis + 1])).sum([axis])
 
 
+def _only_selects(name: str) -> bool:
+    return "pad" in name or "nearest" in name
+
+
 def _reach(name: str, size: int, axis: int, arguments: tuple[Any, ...]) -> int:
     """Return a bound on the length of the part of an axis that one result reads."""
-    if "pad" in name or "nearest" in name:
+    if _only_selects(name):
         return 1
     given = arguments[0][axis % len(arguments[0])]  # the size of the window, or that of the result
     return int(min(size, given if name.startswith("avg_pool") else 4 * math.ceil(size / given) + 2))
@@ -301,12 +308,12 @@ def _matrices(name: str, sizes: Shape, arguments: tuple[Any, ...]) -> list[_Matr
 
 
 def _separable(name: str, n: int, is_backward: bool, out: Array, x: Array, *rest: Any) -> Array:
+    if not out.value.is_float and not _only_selects(name):
+        raise Unsupported(f"the operator aten.{name} for integers", "Convert them to floats")
     if is_backward and "upsample" in name:
         rest = rest[0], *rest[2:]  # without the shape of the input
     elif is_backward:
         rest = rest[1:] or (x.shape[-n:],)  # without the input
-    if not out.size:
-        return out.filled(0)
     arguments = tuple(tuple(part) if isinstance(part, list) else part for part in rest)
     image = _channels_last(x, n)
     for axis, matrix in enumerate(_matrices(name, (out if is_backward else x).shape[-n:], arguments), 1):
@@ -314,16 +321,19 @@ def _separable(name: str, n: int, is_backward: bool, out: Array, x: Array, *rest
     return _channels_first(image, out)
 
 
+# PyTorch pools one axis as two.
 _SEPARABLE = {
     1: "upsample_linear1d",
-    2: "upsample_bilinear2d upsample_bicubic2d _upsample_bilinear2d_aa _upsample_bicubic2d_aa",
-    3: "upsample_trilinear3d",
+    2: "avg_pool2d _adaptive_avg_pool2d upsample_bilinear2d upsample_bicubic2d "
+    "_upsample_bilinear2d_aa _upsample_bicubic2d_aa",
+    3: "avg_pool3d _adaptive_avg_pool3d upsample_trilinear3d",
 }
+_OF_ANY_RANK = "upsample_nearest", "_upsample_nearest_exact", "reflection_pad", "replication_pad"
 for _n, _names in _SEPARABLE.items():
-    _kinds = "upsample_nearest _upsample_nearest_exact reflection_pad replication_pad avg_pool _adaptive_avg_pool"
-    for _name in [*_names.split(), *(f"{kind}{_n}d" for kind in _kinds.split())]:
+    for _name in [*_names.split(), *(f"{kind}{_n}d" for kind in _OF_ANY_RANK)]:
         RULES[_name] = functools.partial(_separable, _name, _n, False)
         RULES[f"{_name}_backward"] = functools.partial(_separable, _name, _n, True)
+for _n in 2, 3:
     RULES[f"max_pool{_n}d_with_indices"] = functools.partial(_max_pool, _n)
     RULES[f"max_pool{_n}d_with_indices_backward"] = functools.partial(_max_pool_backward, _n)
     RULES[f"adaptive_max_pool{_n}d"] = functools.partial(_adaptive_max_pool, _n)

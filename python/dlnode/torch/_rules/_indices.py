@@ -170,7 +170,7 @@ def _scatter(
     like = x.of(Value(x.dtype, ids.shape))
     new = _corner(with_axis(new), ids.shape) if isinstance(new, Array) else like.filled(new)
     if not include_self:
-        x = _put_along(x, axis, ids, like.filled(identity(combiner, x.dtype)), "replace")
+        x = _put_along(x, axis, ids, like.filled(identity(for_type(combiner, x.dtype), x.dtype)), "replace")
     result = _put_along(x, axis, ids, new, combiner)
     if reduce == "mean":
         counts = _put_along(x.filled(include_self), axis, ids, like.filled(1), "add").at_least(1)
@@ -191,6 +191,22 @@ def _index_reduce(out: Array, x: Array, dim: int, ids: Array, new: Array, *how: 
 def _put(out: Array, x: Array, ids: Array, new: Array, accumulate: bool) -> Array:
     flat, combiner = x.reshape([x.size]), "add" if accumulate else "replace"
     return put(flat, [checked(ids, x.size, wraps=True)], new.reshape(ids.shape), combiner).reshape(out.shape)
+
+
+def bincount(out: Array, ids: Array, weights: Array | None, minlength: int) -> Array:
+    return put(out.filled(0), [checked(ids, minlength)], weights or out.constant(1), "add")
+
+
+@rule("histc")
+def _histc(out: Array, x: Array, bins: int, low: float, high: float) -> Array:
+    x = x.reshape([x.size])
+    first, last = x.constant(low), x.constant(high)
+    if low == high:
+        first, last = x.reduce("minimum", [0]), x.reduce("maximum", [0])
+        margin = first.equal(last).astype(x.dtype)
+        first, last = first - margin, last + margin
+    places = ((x - first) * bins / (last - first)).astype("int32").at_most(bins - 1)
+    return put(out.filled(0), [where((x >= first) & (x <= last), places, bins)], out.constant(1), "add")
 
 
 def _ranks(mask: Array) -> Array:

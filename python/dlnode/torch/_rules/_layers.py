@@ -22,8 +22,10 @@ WRITES_STATISTICS = "native_batch_norm", "_native_batch_norm_legit"  # their las
 
 @rule("native_batch_norm _native_batch_norm_legit")
 def _batch_norm(outs: list[Array], x: Array, weight: Any, bias: Any, *rest: Any) -> list[Array | None]:
-    running_mean, running_variance, is_training, momentum, epsilon = (None, None, *rest)[-5:]
-    axes, updated = [0, *range(2, x.rank)], [None, None]
+    rest = (None, None, *rest)[-5:]  # one overload has no statistics
+    running_mean, running_variance, is_training, momentum, epsilon = rest
+    axes = [0, *range(2, x.rank)]
+    updated: list[Array | None] = [None, None]
     if is_training:
         mean, deviations, variance = moments(x, axes)
     else:

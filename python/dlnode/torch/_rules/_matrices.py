@@ -8,16 +8,20 @@ from typing import Any
 
 from dlnode._graph import _matrices
 from dlnode._graph._arrays import Array, apply, scan, where
-from dlnode._graph._functions import Function
+from dlnode._graph._functions import Function, Unsupported
 from dlnode._graph._loops import bound_loops
 from dlnode.torch._rules._indices import take_along
 from dlnode.torch._rules._table import forbid, rule
 
 Arrays = list[Array]
 
+FACTOR_THE_TRANSPOSE = "_linalg_det", "_linalg_slogdet"  # of a contiguous matrix; their gradients rely on that
+
 
 def _in_loop(function: Callable[..., Any], *operands: Array, **options: bool) -> Any:
     """Apply a function of `_matrices`, and give its loop a bound."""
+    if not operands[0].size:
+        raise Unsupported("linear algebra with an empty matrix")
     b, first = operands[0].b, len(operands[0].b.ops)
     results = function(b, *(x.value for x in operands), **options)
     bound_loops(Function([], b.ops[first:], []))
@@ -74,6 +78,9 @@ def _cholesky(outs: Arrays, a: Array, upper: bool = False, check_errors: bool = 
 def _cholesky_solve(out: Array, y: Array, factor: Array, upper: bool) -> Array:
     lower = _transposed(factor) if upper else factor
     return _solve(lower, _solve(lower, out.filled(y), is_lower=True), is_transposed=True, is_lower=True)
+
+
+rule("cholesky_inverse")(lambda out, factor, upper: _cholesky_solve(out, _is_diagonal(factor), factor, upper))
 
 
 @rule("linalg_lu_factor_ex")

@@ -213,8 +213,9 @@ rule("flip")(lambda out, x, axes: x.of(x.b.reverse(x.value, [axis % x.rank for a
 @rule("arange")
 def _arange(out: Array, *limits: float) -> Array:
     start, _, step = {1: (0, *limits, 1), 2: (*limits, 1), 3: limits}[len(limits)]
-    is_exact = start == int(start) and step == int(step)
-    return out.positions(0, out.dtype if is_exact else "float64") * step + start
+    is_exact = start == int(start) and step == int(step) or out.dtype == "int64"  # that type truncates both
+    positions = out.positions(0, out.dtype if is_exact else "float64")
+    return positions * positions.constant(step) + positions.constant(start)
 
 
 @rule("cat")

@@ -8,6 +8,7 @@ from typing import Any
 
 from dlnode._graph._arrays import Array, apply, common_type, concatenate, where
 from dlnode._graph._functions import Value, for_type
+from dlnode.torch._rules._indices import take_along
 from dlnode.torch._rules._table import RULES, axes_of, rule, with_axis
 
 
@@ -143,6 +144,16 @@ def _kthvalue(outs: list[Array], x: Array, k: int, dim: int, keepdim: bool) -> l
     return [part.part(dim % x.rank, k - 1, k).reshape(outs[0].shape) for part in sort([x], x, dim)]
 
 
+@rule("nanmedian.dim")
+def _nanmedian(outs: list[Array], x: Array, dim: int, keepdim: bool) -> list[Array]:
+    x = with_axis(x)
+    axis = dim % x.rank
+    middle = (x.equal(x).astype("int32").sum([axis]) - 1) / 2
+    middle = middle.reshape((*x.shape[:axis], 1, *x.shape[axis + 1 :]))
+    return [take_along(part, axis, middle).reshape(outs[0].shape) for part in sort([x], x, dim)]
+
+
+rule("nanmedian")(lambda out, x: _nanmedian([out], x.reshape([x.size]), 0, False)[0])
 rule("median")(lambda out, x: _median([out, out], x.reshape([x.size]), 0, False)[0])
 
 
@@ -165,8 +176,8 @@ rule("bmm")(lambda out, x, y: x.dot(y, 2, 1, batch=1))
 @rule("addmm baddbmm addbmm")
 def _addmm(out: Array, bias: Array, x: Array, y: Array, beta: float = 1, alpha: float = 1) -> Array:
     product = x.dot(y, x.rank - 1, x.rank - 2, batch=x.rank - 2).sum(range(x.rank - out.rank))
-    product = product if alpha == 1 else product * alpha
-    return product + (bias if beta == 1 else bias * beta) if beta else product
+    product = product if alpha == 1 else product * out.constant(alpha)
+    return product + (bias if beta == 1 else bias * out.constant(beta)) if beta else product
 
 
 def _differences(x: Array, y: Array) -> Array:
@@ -185,4 +196,5 @@ def _cdist_backward(out: Array, gradient: Array, x: Array, y: Array, order: floa
     shares = sizes.equal(distances).astype(x.dtype)
     if order != math.inf:
         shares = where(sizes.equal(0), 0, apply("power", sizes / distances, order - 1)) * bool(order)
-    return (differences.repeating(gradient, last) * apply("sign", differences) * shares).sum([differences.rank - 2])
+    total = (differences.repeating(gradient, last) * apply("sign", differences) * shares).sum([differences.rank - 2])
+    return total if total.size else out.filled(0)

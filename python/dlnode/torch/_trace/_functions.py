@@ -9,6 +9,7 @@ from typing import Any
 
 import numpy as np
 import torch
+from torch import Tensor
 from torch.distributions import constraints
 from torch.nn import functional
 from torch.nn.attention import SDPBackend, sdpa_kernel
@@ -25,14 +26,20 @@ from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._numbers import Number
 from dlnode.torch._trace._recorder import NEEDS_VALUE, Recorder, tensors_in
 
-Tensor = torch.Tensor
-
 _PRINTS = "the step turns a tensor into text. Return the tensor, and print it in the loop"
+_EXPORTS = "the step gives a tensor to NumPy. Use PyTorch's functions, or return it"
+_PACKED = "a packed sequence cannot be traced. Give the layer the padded batch"
 _READS = {
     **dict.fromkeys(("__bool__", "__float__", "__int__", "__index__", "tolist"), NEEDS_VALUE),
-    **dict.fromkeys(("numpy", "__array__"), "the step gives a tensor to NumPy. Use PyTorch's functions, or return it"),
+    **dict.fromkeys(("numpy", "__array__", "__dlpack__"), _EXPORTS),
+    "__reduce_ex__": "the step saves a tensor. Do that between two calls of train",
     **dict.fromkeys(("__repr__", "__str__", "__format__"), _PRINTS),
 }
+
+# These read the memory of their second argument, which the dispatcher does not see.
+_READS_OF_SECOND = {"tensor_split": NEEDS_VALUE, **dict.fromkeys((*CELLS, "_pad_packed_sequence"), _PACKED)}
+_CALLING_PYTHON = "apply_", "map_", "map2_"  # for each element
+_LEADING_PARAMETERS = "input", "size", "other", "fill_value"  # in their order, of the functions with a method here
 
 
 class Functions(torch.overrides.TorchFunctionMode):
@@ -58,10 +65,18 @@ class Functions(torch.overrides.TorchFunctionMode):
     def _call(self, function: Any, name: str, args: Any, kwargs: dict[str, Any]) -> Any:
         if name in CELLS and isinstance(args[3], bool):  # otherwise the sequences are packed
             return _recurrent.network(self.recorder, function, *args)
+        if name in _CALLING_PYTHON:
+            raise Unsupported(f"Tensor.{name}", "Use PyTorch's functions")
+        if name in _READS_OF_SECOND:
+            with self.recorder.paused():
+                for tensor in tensors_in([*args[1:2], kwargs.get("tensor_indices_or_sections")]):
+                    self.recorder.read(tensor, _READS_OF_SECOND[name])
         if composite := COMPOSITES.get(function):
             return composite(*args, **kwargs)
         if special := getattr(self, f"_on_{name.strip('_')}", None):
-            return special(function, *args, **kwargs)
+            leading = [kwargs[parameter] for parameter in _LEADING_PARAMETERS if parameter in kwargs]
+            options = {parameter: arg for parameter, arg in kwargs.items() if parameter not in _LEADING_PARAMETERS}
+            return special(function, *args, *leading, **options)
         args, kwargs = _promoted(args, kwargs)
         return function(*args, **kwargs)
 
@@ -119,7 +134,6 @@ class Functions(torch.overrides.TorchFunctionMode):
     _on_as_tensor = _on_new_tensor = _on_tensor
 
     def _on_full(self, function: Any, *args: Any, **options: Any) -> Any:
-        args = (*args, options.pop("fill_value")) if "fill_value" in options and args else args
         fill = args[-1] if args else None
         if not isinstance(fill, Tensor):
             return function(*args, **options)
@@ -167,6 +181,17 @@ class Functions(torch.overrides.TorchFunctionMode):
         if is_true:
             _private.assert_later(holds, "an argument of a distribution is invalid")
         return torch.tensor(is_true)
+
+    def _on_ctc_loss(self, function: Any, *args: Any, **options: Any) -> Any:
+        """PyTorch would turn lists of lengths into tensors without the dispatcher."""
+        lengths = (x if isinstance(x, Tensor) else _stacked(x) for x in args[2:4])
+        return function(*args[:2], *lengths, *args[4:], **options)
+
+    def _on_deepcopy(self, function: Any, tensor: Tensor, memo: Any) -> Tensor:
+        """PyTorch would copy the storage."""
+        if not tensor.is_leaf:
+            return function(tensor, memo)  # it raises an error
+        return tensor.detach().clone().requires_grad_(tensor.requires_grad)
 
     def _on_one_hot(self, function: Any, input: Tensor, num_classes: int = -1) -> Any:
         if num_classes < 0:

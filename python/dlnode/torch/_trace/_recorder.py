@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import torch
+from torch import Tensor
 
 from dlnode._graph._arrays import Array, apply
 from dlnode._graph._functions import TYPES, Unsupported, Value
@@ -20,12 +21,11 @@ from dlnode._graph._layouts import inverse, memory_order, pick
 from dlnode._graph._random import Generator
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
-from dlnode.torch._rules import _layers, _noise, _views
+from dlnode.torch._rules import _indices, _layers, _matrices, _noise, _views
 from dlnode.torch._rules._table import NOISE, RANDOM, RULES, VARIABLE, Graph, unsupported
 from dlnode.torch._rules._views import VIEWS, View
 from dlnode.torch._trace._code import Place, profiling, users_line
 
-Tensor = torch.Tensor
 Key = tuple[Any, ...]
 
 HALVES = torch.float16, torch.bfloat16
@@ -57,6 +57,11 @@ def _form(tensor: Tensor) -> Key:
     return tensor.storage_offset(), tuple(tensor.shape), tensor.stride(), tensor.dtype
 
 
+def _as_numpy(tensor: Tensor) -> Any:
+    """Return a copy, since a storage that NumPy has seen cannot be resized."""
+    return tensor.detach().clone().numpy()
+
+
 def tensors_in(nest: Any) -> list[Tensor]:
     if isinstance(nest, (list, tuple)):
         return [tensor for item in nest for tensor in tensors_in(item)]
@@ -72,6 +77,13 @@ def _refusing_on_errors(op: Any) -> Iterator[None]:
         raise
     except Exception as error:
         raise Unsupported(f"the operator {op.overloadpacket} with these arguments") from error
+
+
+def _has_nothing_to_compute(op: Any, operands: list[Tensor], results: list[Tensor]) -> bool:
+    """Report whether all results are empty, or follow from empty operands alone. No rule needs those cases."""
+    is_defined = "empty" not in _private.signature(op).name
+    groups = [results, operands] if is_defined else [results]
+    return any(group and not any(tensor.numel() for tensor in group) for group in groups)
 
 
 def _narrowed(array: Array, tensor: Tensor) -> Array:
@@ -185,7 +197,7 @@ class Recorder(_private.DispatchMode):
     def read(self, tensor: Tensor, obstacle: str = NEEDS_VALUE) -> None:
         """Note that Python gets the value of a tensor."""
         if not self.is_constant(tensor):
-            self.reads.append(Read(self.value(tensor), tensor.detach().numpy().copy(), Place.here(), obstacle))
+            self.reads.append(Read(self.value(tensor), _as_numpy(tensor), Place.here(), obstacle))
 
     def _node(self, tensor: Tensor) -> _Node:
         if tensor.layout != torch.strided or tensor.is_nested:
@@ -210,7 +222,7 @@ class Recorder(_private.DispatchMode):
         return None if tensor is None else Array(self.graph, Value(dtype_of(tensor), tuple(tensor.shape)))
 
     def _constant(self, tensor: Tensor) -> Array:
-        return Array(self.graph, self.graph.constant(tensor.detach().to_dense().numpy(), dtype_of(tensor)))
+        return Array(self.graph, self.graph.constant(_as_numpy(tensor.to_dense()), dtype_of(tensor)))
 
     # Operations
 
@@ -256,8 +268,14 @@ class Recorder(_private.DispatchMode):
 
     def _apply(self, op: Any, rule: Callable[..., Any], args: Any, kwargs: dict[str, Any]) -> Any:
         operands = self.value(args)
+        if _private.signature(op).name in _matrices.FACTOR_THE_TRANSPOSE and args[0].is_contiguous():
+            operands[0] = operands[0].move_axis(-1, -2)
         options = {name: self.value(arg) for name, arg in kwargs.items() if name not in _OPTIONS}
         result = op(*args, **kwargs)
+        if _has_nothing_to_compute(op, tensors_in(args), tensors_in(result)):
+            for tensor in tensors_in(result):
+                self._store(op, tensor, self._constant(tensor))
+            return result
         with _refusing_on_errors(op):
             if isinstance(result, (list, tuple)):
                 tensors, arrays = result, rule(list(map(self._like, result)), *operands, **options)
@@ -290,7 +308,8 @@ class Recorder(_private.DispatchMode):
         return result
 
     def _define_view(self, tensor: Tensor, parent: _Node, view: View) -> None:
-        self._nodes[tensor.untyped_storage()].setdefault(_form(tensor), _Node(parent.array, parent, view))
+        node = _Node(parent.array, parent, view) if tensor.numel() else _Node(self._constant(tensor))
+        self._nodes[tensor.untyped_storage()].setdefault(_form(tensor), node)
 
     def _draw(self, op: Any, rule: Callable[..., Array], args: Any, kwargs: dict[str, Any]) -> Any:
         """A generator that returns to an earlier state, as in a checkpoint of activations, repeats its numbers."""
@@ -360,6 +379,8 @@ class Recorder(_private.DispatchMode):
         signature = _private.signature(op)
         if torch.Tag.dynamic_output_shape in op.tags:
             return self._computed_now(op, args, kwargs)
+        if torch.Tag.inplace_view in op.tags or signature.name == "set":
+            raise Unsupported(f"the operator {op.overloadpacket}, which changes the memory of a tensor,")
         if signature.is_in_place and hasattr(torch.ops.aten, signature.name):
             with self:
                 return args[0].copy_(getattr(torch.ops.aten, signature.name)(*args, **kwargs))
@@ -430,6 +451,12 @@ class Recorder(_private.DispatchMode):
             x, mask = torch.broadcast_tensors(x, mask)
             return torch.ops.aten.index(x, [mask])
 
+    def _op_bincount(self, op: Any, ids: Tensor, weights: Tensor | None = None, minlength: int = 0) -> Any:
+        """The shape is static if `minlength` is the number of all classes."""
+        if self.is_constant(ids) or not minlength or ids.numel() and ids.max() >= minlength:
+            return self._computed_now(op, (ids, weights, minlength), {})
+        return self._apply(op, _indices.bincount, (ids, weights), {"minlength": minlength})
+
     def _op_pack_padded_sequence(self, op: Any, *_: Any) -> None:
         remedy = "Give the layer the padded batch, and pick the last timestep of each text"
         raise Unsupported("a packed sequence", remedy)
@@ -445,9 +472,10 @@ class Recorder(_private.DispatchMode):
     def _op_as_strided(self, op: Any, tensor: Tensor, *args: Any) -> Tensor:
         """Find each element of the result in the tensor that is no view."""
         root = self._node(tensor)
-        while root.parent:
+        forms = {node: form for form, node in self._nodes[tensor.untyped_storage()].items()}
+        while root.parent and root.parent in forms:
             root = root.parent
-        offset, shape, strides, _ = next(f for f, node in self._nodes[tensor.untyped_storage()].items() if node is root)
+        offset, shape, strides, _ = forms[root]
         result = op(tensor, *args)
         memory = torch.full([tensor.untyped_storage().nbytes() // tensor.element_size()], -1)
         memory.as_strided(shape, strides, offset).copy_(torch.arange(root.array.size).view(shape))

@@ -5,13 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import torch
+from torch import Tensor
 
 from dlnode.torch import _private
 from dlnode.torch._rules._recurrent import Layer
 from dlnode.torch._trace._code import profiling, users_line
 from dlnode.torch._trace._recorder import Recorder
-
-Tensor = torch.Tensor
 
 
 def network(recorder: Recorder, function: Any, x: Tensor, states: Any, weights: list[Tensor], *options: Any) -> Any:
