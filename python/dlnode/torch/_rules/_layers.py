@@ -22,8 +22,10 @@ WRITES_STATISTICS = "native_batch_norm", "_native_batch_norm_legit"  # their las
 
 @rule("native_batch_norm _native_batch_norm_legit")
 def _batch_norm(outs: list[Array], x: Array, weight: Any, bias: Any, *rest: Any) -> list[Array | None]:
-    running_mean, running_variance, is_training, momentum, epsilon = (None, None, *rest)[-5:]
-    axes, updated = [0, *range(2, x.rank)], [None, None]
+    rest = (None, None, *rest)[-5:]  # one overload has no statistics
+    running_mean, running_variance, is_training, momentum, epsilon = rest
+    axes = [0, *range(2, x.rank)]
+    updated: list[Array | None] = [None, None]
     if is_training:
         mean, deviations, variance = moments(x, axes)
     else:
@@ -75,6 +77,14 @@ def _layer_norm_backward(
     along = normalized * x.repeating((scaled * normalized).mean(axes), axes)
     of_x = (scaled - x.repeating(scaled.mean(axes), axes) - along) * inverse
     return [of_x, (gradient * normalized).sum(rows), gradient.sum(rows)]
+
+
+@rule("_weight_norm_interface_backward")
+def _weight_norm_backward(outs: Any, gradient: Array, v: Array, length: Array, norm: Array, dim: int) -> list[Array]:
+    axes = [axis for axis in range(v.rank) if axis != dim]
+    direction = v / norm
+    along = (gradient * direction).sum(axes).reshape(length.shape)
+    return [(gradient - direction * along) * (length / norm), along]
 
 
 def _below_maximum(out: Array, x: Array, dim: int, least: float = -math.inf) -> tuple[Array, list[int]]:
@@ -142,3 +152,15 @@ def _nll_loss_backward(
     axis, classes, counts, weight = _classes(x, target, weights, ignored)
     each = where(counts, -weight * (gradient / total if reduction == _MEAN else gradient), 0)
     return where(x.positions(axis).equal(x.repeating(classes, [axis])), x.repeating(each, [axis]), 0)
+
+
+@rule("multi_margin_loss_backward")
+def _multi_margin_backward(out: Array, gradient: Array, x: Array, target: Array, *rest: Any) -> Array:
+    power, margin, weights, reduction = rest
+    x = x.reshape((target.size, x.size // target.size))
+    classes = checked(target.reshape((target.size, 1)), x.shape[1])
+    is_target, excess = x.positions(1).equal(classes), margin - take_along(x, 1, classes) + x
+    slopes = where(is_target | (excess <= 0), 0, excess * 2 if power == 2 else x.filled(1))
+    slopes = where(is_target, -x.repeating(slopes.sum([1]), [1]), slopes)
+    factors = gradient.reshape((gradient.size, 1)) / (x.size if reduction == _MEAN else x.shape[1])
+    return (slopes * (factors * take(weights, [classes]) if weights else factors)).reshape(out.shape)
