@@ -172,3 +172,15 @@ func BenchmarkDividing50000Operations(b *testing.B) {
 		})
 	}
 }
+
+func TestARateThatComesWithTheBatchIsNotBlamedForTheUpdate(t *testing.T) {
+	t.Parallel()
+	n := newNetwork()
+	rate := n.Reshape(n.Slice(n.Reshape(n.x, samples*width), 0, 0, 1))
+	gradient := n.gradient(n.x)
+	f := n.step(n.Apply(program.Multiply, gradient, n.Broadcast(rate, n.Shape(gradient).Dims)))
+	r := must(newest(f, 2, Sizes(samples, 4))).Report
+	if o := r.Obstacle; o != nil && o.Work > r.WholeWork/10 {
+		t.Errorf("%v is charged with %v of the whole work, which is %v", o, o.Work, r.WholeWork)
+	}
+}

@@ -88,7 +88,8 @@ func (p *Plan) bytesOf(transfers []Transfer) (bytes int) {
 }
 
 // findObstacle charges each shared operation to the earliest obstacle from which shared operations lead to it, and
-// returns the obstacle with the most work.
+// returns the obstacle with the most work. A path through a single number does not count. Such a number, as a learning
+// rate that comes with the batch, never keeps its users from being divided.
 func findObstacle(g *lowered, s *schedule) *Obstacle {
 	causes := make([]int, len(g.Ops)) // of each operation: the index of its obstacle, or len(g.Ops)
 	charged := make([]float64, len(g.Ops))
@@ -102,8 +103,8 @@ func findObstacle(g *lowered, s *schedule) *Obstacle {
 		if g.obstacles[i] != nil {
 			causes[i] = i
 		}
-		for _, producer := range pick(g.producers, op.Args) {
-			if producer >= 0 {
+		for _, arg := range op.Args {
+			if producer := g.producers[arg]; producer >= 0 && g.shapes[arg].Len() > 1 {
 				causes[i] = min(causes[i], causes[producer])
 			}
 		}
