@@ -70,6 +70,11 @@ def single(name: str) -> str:
     return name.removeprefix("_foreach_")
 
 
+def sparse_parts(matrix: torch.Tensor) -> tuple[torch.Tensor, torch.Tensor]:
+    """Return the positions and the values of a sparse tensor, in its own memory. A position may repeat."""
+    return matrix._indices(), matrix._values()
+
+
 def is_convolution(module: Any) -> bool:
     return isinstance(module, torch.nn.modules.conv._ConvNd)
 

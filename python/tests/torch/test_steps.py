@@ -215,6 +215,59 @@ def test_activations_that_a_step_leaves() -> None:
     assert all(parameter.grad is None for parameter in own.model.parameters())
 
 
+def test_selections_by_a_mask_may_end_in_sums_and_losses() -> None:
+    def program(cluster: Any) -> Any:
+        layer, weights = nn.Linear(4, 3), torch.tensor([1.0, 2.0, 0.5])
+        optimizer = torch.optim.SGD(layer.parameters(), lr=0.1)
+
+        def step(batch: Any) -> Any:
+            x, labels, aims = batch
+            out, mask = layer(x), labels >= 0
+            losses = [
+                nn.functional.cross_entropy(out[mask], labels[labels >= 0], weight=weights),
+                nn.functional.mse_loss(out[mask], aims[mask]),
+                (layer.bias / aims[mask] - 2 * out[mask].softmax(1)).abs().sum(-1).mean(),
+                out.masked_select(aims > 1).exp().sum() / 8,
+                (1 - torch.log(aims[aims > 0])).mean(),
+            ]
+            optimizer.zero_grad()
+            sum(losses).backward()
+            optimizer.step()
+            return losses, (out[mask].argmax(1) == labels[mask]).sum().item()
+
+        def batch() -> Any:
+            labels = torch.randint(-1, 3, (12,))
+            return torch.randn(12, 4), labels, (torch.rand(12, 3) + 0.5) * (labels >= 0).unsqueeze(1)
+
+        return list(cluster.train(step, [batch() for _ in range(6)])), layer.state_dict()
+
+    compare(program)
+
+
+def test_a_selection_is_no_result() -> None:
+    with pytest.raises(TranslationError, match="test_steps.py.*depends on the data"), Cluster() as cluster:
+        next(cluster.evaluate(lambda x: x[x > 0], [torch.randn(8)]))
+
+
+def test_a_sparse_matrix_may_multiply_a_dense_one() -> None:
+    def program(cluster: Any) -> Any:
+        layer, edges = nn.Linear(4, 3), (torch.rand(9, 9) * (torch.rand(9, 9) < 0.3)).to_sparse()
+        optimizer = torch.optim.SGD(layer.parameters(), lr=0.1)
+
+        def step(x: Any) -> Any:
+            optimizer.zero_grad()
+            loss = (edges @ torch.sparse.mm(edges, torch.spmm(edges, layer(x)).tanh())).square().mean()
+            loss.backward()
+            optimizer.step()
+            return loss
+
+        losses = list(cluster.train(step, torch.randn(3, 9, 4)))
+        edges.mul_(2)
+        return losses, list(cluster.train(step, torch.randn(3, 9, 4))), layer.state_dict()
+
+    compare(program)
+
+
 class Obstacles:
     """Each method is a part of a step that the nodes cannot repeat. Its comment is a part of the error."""
 
@@ -225,7 +278,7 @@ class Obstacles:
         return loss if loss > 1 else None  # needs the value
 
     def mask(self, loss: Any) -> Any:
-        return loss.view(1)[loss.view(1) > 1]  # depends on the data
+        return loss.view(1)[loss.view(1) > 1].max()  # depends on the data
 
     def numpy(self, loss: Any) -> Any:
         return loss.detach().numpy()  # NumPy

@@ -21,7 +21,8 @@ from dlnode.torch import _private
 from dlnode.torch._rules import _views
 from dlnode.torch._rules._composites import COMPOSITES
 from dlnode.torch._rules._recurrent import CELLS
-from dlnode.torch._trace import _numbers, _recurrent
+from dlnode.torch._rules._table import BATCH, RANDOM
+from dlnode.torch._trace import _numbers, _recurrent, _selections
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._numbers import Number
 from dlnode.torch._trace._recorder import NEEDS_VALUE, Recorder, tensors_in
@@ -51,6 +52,8 @@ class Functions(torch.overrides.TorchFunctionMode):
 
     def __torch_function__(self, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
         name, kwargs = getattr(function, "__name__", ""), dict(kwargs or {})
+        if _selections.Selection in kinds:
+            return NotImplemented  # so PyTorch asks that class
         try:
             if name in _READS:
                 with self.recorder.paused():
@@ -93,7 +96,31 @@ class Functions(torch.overrides.TorchFunctionMode):
         with self.recorder.paused():
             return self.recorder.is_constant(tensor)
 
+    def _is_changing_mask(self, mask: Any) -> bool:
+        """Any other mask selects the same positions in each step, or is refused."""
+        if not isinstance(mask, Tensor) or mask.dtype != torch.bool or not mask.ndim:
+            return False
+        with self.recorder.paused():
+            return bool(self.recorder.graph.sources[self.recorder.value(mask).value] & (BATCH | RANDOM))
+
     # The functions that `_call` finds by their names
+
+    def _on_masked_select(self, function: Any, x: Tensor, mask: Tensor, **options: Any) -> Any:
+        if options or not self._is_changing_mask(mask):
+            return function(x, mask, **options)
+        return _selections.select(*torch.broadcast_tensors(x, mask))
+
+    def _on_mm(self, function: Any, matrix: Any, *others: Any, **options: Any) -> Any:
+        """A sparse matrix, such as the edges of a graph, may multiply a dense one."""
+        x = others[0] if len(others) == 1 and not options else None
+        if not matrix.is_sparse or matrix.requires_grad or x is None or (matrix.ndim, x.ndim) != (2, 2):
+            return function(matrix, *others, **options)
+        with self.recorder.paused():
+            positions, values = _private.sparse_parts(matrix)
+        terms = x.index_select(0, positions[1]) * values.unsqueeze(1)
+        return x.new_zeros(matrix.shape[0], x.shape[1]).index_add(0, positions[0], terms)
+
+    _on_spmm = _on_sparse_mm = _on_matmul = _on_mm
 
     def _on_item(self, function: Any, tensor: Tensor) -> Any:
         return function(tensor) if tensor.numel() != 1 or self._is_constant(tensor) else _numbers.of(tensor)
@@ -144,6 +171,8 @@ class Functions(torch.overrides.TorchFunctionMode):
 
     def _on_getitem(self, function: Any, x: Tensor, index: Any) -> Any:
         """PyTorch would take the value of an index that is a scalar tensor."""
+        if self._is_changing_mask(index) and x.shape[: index.ndim] == index.shape:
+            return _selections.select(x, index)
         if not (found := self._scalar_index(x, index)):
             return function(x, index)
         axis, position, rest = found

@@ -37,7 +37,7 @@ _INDEXING = {"index", "index_put", "_index_put_impl"}
 _IN_TYPE_OF_OUT = {"sum", "prod", "mean", "cumsum", "cumprod", "arange", "linspace", "full", "rand", "randn"}
 _DRAWS_OF_AN_OPERATION = 4  # at most
 
-_DYNAMIC_SHAPE = "the shape of a result depends on the data, as for x[mask]. Multiply by the mask, or use torch.where"
+DYNAMIC_SHAPE = "the shape of a result depends on the data, as for x[mask]. Multiply by the mask, or use torch.where"
 NEEDS_VALUE = "the step needs the value of a tensor in Python, as `if loss > 1` does. Return it, or use torch.where"
 
 
@@ -357,7 +357,7 @@ class Recorder(_private.DispatchMode):
     def _computed_now(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         """Return the results of an operation as constants, whose operands must then stay as they are."""
         for tensor in tensors_in([*args, *kwargs.values()]):
-            self.read(tensor, _DYNAMIC_SHAPE)
+            self.read(tensor, DYNAMIC_SHAPE)
         result = op(*args, **kwargs)
         copies = [tensor.clone() for tensor in tensors_in(result)]  # they may share a storage
         for tensor in copies:

@@ -27,7 +27,8 @@ from dlnode.torch._trace._code import Observer, Place, line_of, profiling
 from dlnode.torch._trace._numbers import Number, is_plain
 from dlnode.torch._trace._optimizers import Optimizers
 from dlnode.torch._trace._reach import Scheduler, Snapshot, numbers_in
-from dlnode.torch._trace._recorder import Key, Read, Recorder, key_of
+from dlnode.torch._trace._recorder import DYNAMIC_SHAPE, Key, Read, Recorder, key_of
+from dlnode.torch._trace._selections import Selection
 from dlnode.torch._trace._steps import Guard, Phase, Result, Trace, Variable
 from dlnode.torch._trace._variables import Variables
 
@@ -179,6 +180,8 @@ class Recording:
 
     def _after(self) -> Snapshot:
         after = self.subject.snapshot()
+        if kept := [after.path_of(selection) for selection in after.all(Selection)]:
+            raise TranslationError(f"{self.line_of(kept[0])}: {DYNAMIC_SHAPE}")
         places = [place for place in after.places.values() if Number in map(type, numbers_in(place.value))]
         for place in places:
             remedy = "Return the number, and keep it in the loop"
@@ -320,6 +323,7 @@ class Recording:
     def _known_result(self, leaf: Any) -> Any:
         if isinstance(leaf, Opaque):
             leaf.refuse()
+        require(type(leaf) is not Selection, f"{self.line_of('')}: {DYNAMIC_SHAPE}")
         return leaf.item() if isinstance(leaf, Number) and self.recorder.is_constant(leaf) else leaf
 
     def _guard(self, read: Read, phase: Phase, derivable: set[Value], changing: list[Value]) -> None:

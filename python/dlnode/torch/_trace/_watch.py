@@ -82,10 +82,10 @@ class Watch:
             )
 
     def changes(self, later: Watch) -> list[str]:
-        """Return the paths at which a later part has another description."""
+        """Return the paths at which a later part has another description. The most telling one is the first."""
         paths = {**self.descriptions, **later.descriptions}
         changed = [path for path in paths if self.descriptions.get(path) != later.descriptions.get(path)]
-        return sorted(changed, key=len)
+        return sorted(changed, key=lambda path: (path not in self.descriptions, len(path)))
 
     def replaced_tensors(self, later: Watch) -> list[str]:
         tensors = self.snapshot.tensors.items()
