@@ -26,13 +26,13 @@ type jobStatesCommand struct {
 }
 
 // A stateRequest asks for the state after a step. The answer has the key "dir" with a checkpoint.
-// With OnlyLogs, it has the key "logs" instead, with the values that batch_logs reports for that step.
+// With LogsAfter, it has the key "logs" instead, with the values that batch_logs reports.
 type stateRequest struct {
 	Step    uint64         `json:"step"`
 	From    string         `json:"from"`    // a checkpoint that replaces the last answer or the initial state
 	History []report.Epoch `json:"history"` // the whole history of From, which may have a short one
 
-	OnlyLogs bool `json:"only_logs"`
+	LogsAfter uint64 `json:"logs_after"` // a number of batches of the feed
 }
 
 func newJobStatesCommand(m *Main) *cobra.Command {
@@ -89,12 +89,13 @@ func (cmd *jobStatesCommand) answer(ctx context.Context, request stateRequest) (
 			return nil, err
 		}
 	}
+	if request.LogsAfter > 0 {
+		logs, err := step.LogsAfter(ctx, cmd.run, request.LogsAfter)
+		return map[string]any{"logs": logs}, err
+	}
 	state, err := step.StateAfter(ctx, cmd.run, request.Step)
 	if err != nil {
 		return nil, err
-	}
-	if request.OnlyLogs {
-		return map[string]any{"logs": step.LastLogs(cmd.run)}, nil
 	}
 	dir, err := cmd.out.Put(state)
 	return map[string]any{"dir": dir}, err

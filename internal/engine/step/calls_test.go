@@ -7,6 +7,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+	"github.com/dlnode/dlnode/train/report"
 )
 
 // A call is an epoch of a feed. Its batches are the first stored samples, multiplied by a scale.
@@ -46,16 +47,18 @@ func callSolo(t *testing.T, tr testjobs.Traced, task *Task, s *State, calls ...c
 	return fedSolo(t, task, s, block, 1)
 }
 
-// finishCall advances a Solo to the pause that follows its next epoch, and returns the logs after each step.
-func finishCall(t *testing.T, r *Solo) (logs []float32) {
+// finishCall advances a Solo past the batches of its next call, and returns the loss after each state change.
+func finishCall(t *testing.T, r *Solo, c call) (losses []report.Number) {
 	t.Helper()
-	for epochs := len(r.state.History); len(r.state.History) == epochs || r.state.Next != Update; {
-		before := r.state.Step
-		if advance(t, r); r.state.Step > before {
-			logs = append(logs, float32(LastLogs(r)[0]))
-		}
+	first := r.state.Feed.Batches
+	for done := 0; done < c.batches; {
+		done += r.task.pooledBatches()
+		losses = append(losses, must(LogsAfter(t.Context(), r, first+uint64(done)))(t)[0])
 	}
-	return logs
+	if logs := must(LogsAfter(t.Context(), r, first+uint64(c.batches)+1))(t); c.evaluates {
+		losses = append(losses, logs[0])
+	}
+	return losses
 }
 
 func TestACallGivesTheSameBitsInANewRun(t *testing.T) {
@@ -72,7 +75,7 @@ func TestACallGivesTheSameBitsInANewRun(t *testing.T) {
 				task := must(openTraced(t, tr))(t)
 				first, second := call{batches: 4, scale: 1e-9}, call{batches: 6, scale: 1}
 				straight := callSolo(t, tr, task, task.Start(), first, second)
-				finishCall(t, straight)
+				finishCall(t, straight, first)
 
 				start := task.Start()
 				copy(start.params, straight.state.params)
@@ -80,7 +83,7 @@ func TestACallGivesTheSameBitsInANewRun(t *testing.T) {
 					copy(start.slots[i], slot)
 				}
 				anew := callSolo(t, tr, task, start, second)
-				hasSameLogs := slices.Equal(finishCall(t, anew), finishCall(t, straight))
+				hasSameLogs := slices.Equal(finishCall(t, anew, second), finishCall(t, straight, second))
 				hasSameExponents := slices.Equal(anew.state.GradExps, straight.state.GradExps)
 				return hasSameLogs && hasSameExponents && slices.Equal(anew.state.params, straight.state.params)
 			}
@@ -101,12 +104,17 @@ func TestOnlyACallWithAValidationHasOnlyEvaluated(t *testing.T) {
 	calls := []call{{batches: 1, scale: 1, evaluates: true}, {batches: 2, scale: 1}}
 	r := callSolo(t, tr, task, task.Start(), calls...)
 	for i, c := range calls {
-		logs := finishCall(t, r)
+		losses := finishCall(t, r, c)
 		if got := HasOnlyEvaluated(task, r.state); got != c.evaluates {
 			t.Errorf("HasOnlyEvaluated is %t after call %d", got, i)
 		}
-		if want := float32(r.state.History[i].Train[0]); len(logs) != c.batches || logs[len(logs)-1] != want {
-			t.Errorf("call %d has the logs %v, want %d of them that end with %v", i, logs, c.batches, want)
+		epoch := r.state.History[i]
+		want := []report.Number{epoch.Train[0]}
+		if c.evaluates {
+			want = append(want, epoch.Validation[0])
+		}
+		if got := losses[c.batches-1:]; !slices.Equal(got, want) {
+			t.Errorf("call %d ends with the losses %v, but the history has %v", i, got, want)
 		}
 	}
 }

@@ -226,12 +226,31 @@ func StateAfter(ctx context.Context, r *Solo, step uint64) (*checkpoint.Snapshot
 	return Snapshot(r.task, r.state), nil
 }
 
-// LastLogs returns the running means of the loss and the metrics after the last step of a Solo.
-func LastLogs(r *Solo) []report.Number {
-	if s := r.state; len(s.History) > 0 && s.lastEpochEnd() == s.Step {
-		return s.History[len(s.History)-1].Train
+// LogsAfter advances a Solo until it has consumed so many batches of its feed. It returns what the job's batch_logs
+// report for the last of these, which may be one for training or for validation.
+func LogsAfter(ctx context.Context, r *Solo, batches uint64) (logs []report.Number, err error) {
+	s := r.state
+	if s.Feed.Batches >= batches {
+		return nil, fmt.Errorf("the run has already consumed %d batches", s.Feed.Batches)
 	}
-	return EpochMeans(r.task, r.state)
+	for s.Feed.Batches < batches && !r.Done() {
+		if err := r.next(ctx); err != nil {
+			return nil, err
+		}
+		r.Commit()
+	}
+	switch {
+	case s.Feed.Batches != batches:
+		return nil, fmt.Errorf("the run has no such state change after that of batch %d", s.Feed.Batches)
+	case r.attempt.Kind == Evaluate:
+		for _, mean := range r.verdict.Metrics {
+			logs = append(logs, report.Number(mean))
+		}
+		return logs, nil
+	case len(s.History) > 0 && s.lastEpochEnd() == s.Step:
+		return s.History[len(s.History)-1].Train, nil
+	}
+	return EpochMeans(r.task, s), nil
 }
 
 // next makes attempts at the next state change until one succeeds.

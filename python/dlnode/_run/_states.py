@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import io
 import json
+import math
 import shutil
 from pathlib import Path
 
@@ -32,6 +33,7 @@ class States:
         self.base_step = 0
         self.base_batches = 0  # of the feed; the later ones must be kept
         self.position = 0  # the step of the last answer
+        self._logged = 0  # the batches of the last answer with logs
         self.child: Child | None = None
         self.answers: io.BufferedReader | None = None
         self.cut: Json | None = None  # the report of a stop whose state has yet to become the run's result
@@ -61,12 +63,12 @@ class States:
         if _checkpoints.manifest(moved)["step"] >= self.base_step:
             self._set_base(moved)
 
-    def keep_checkpoint(self, latest_step: float) -> None:
-        """Make the newest checkpoint up to a step the base, if that is newer."""
+    def keep_checkpoint(self, latest_step: float = math.inf, most_batches: float = math.inf) -> None:
+        """Make the newest checkpoint up to a step, and up to a place in the feed, the base if that is newer."""
         for path, meta in _checkpoints.newest_first(self.run):
-            if meta["step"] > latest_step:
-                continue
             batches = meta.get("feed", {}).get("batches", 0)
+            if meta["step"] > latest_step or batches > most_batches:
+                continue
             if (meta["step"], batches) <= (self.base_step, self.base_batches):
                 return
             new = self._new_directory() / path.parent.name
@@ -101,9 +103,12 @@ class States:
         reported = Path(self._ask({"step": step})["dir"])
         return self._output.joinpath(*reported.parts[-2:])  # JSON spoils a path that is not UTF-8
 
-    def logs_after(self, step: int) -> list[float]:
-        """Return the values that the nodes report for a step."""
-        return list(map(float, self._ask({"step": step, "only_logs": True})["logs"]))
+    def logs_after(self, step: int, batches: int) -> list[float]:
+        """Return the values that the nodes report after so many batches of the feed, by which they have done a step."""
+        if self.base_batches > self._logged:  # the base may have passed the process within a validation
+            self.end_process()
+        self._logged = batches
+        return list(map(float, self._ask({"step": step, "logs_after": batches})["logs"]))
 
     @property
     def _output(self) -> Path:

@@ -2,14 +2,15 @@
 
     source ─► tracer ─► updates ─► feed ─► nodes ─► results ─► the body of the loop
 
-All of the user's code runs on the caller's thread. Unless the disk lags behind, the lead of the source over the body
-depends only on the number of the batch. So their draws of random numbers interleave in the same way on any nodes.
+All of the user's code runs on the caller's thread. The lead of the source over the body depends only on the batches,
+and never on timing. So their draws of random numbers interleave in the same way on any nodes.
 """
 
 from __future__ import annotations
 
 import collections
 import hashlib
+import math
 from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import Any
 
@@ -77,14 +78,14 @@ class Call:
             if self.updates.error:
                 raise self.updates.error
         except ProgramError as error:
-            self.abandon()
+            self.abandon(has_failed=True)
             if line := next((line for line in str(error).splitlines() if FAILED_GUARD in line), None):
                 raise TranslationError(f"{line}. The model has the state before that batch") from None
             raise
         except GeneratorExit:  # the cluster abandons the call, where it can report an error
             raise
         except BaseException:
-            self.abandon()
+            self.abandon(has_failed=True)
             raise
         self._release()
 
@@ -101,7 +102,10 @@ class Call:
         pending: collections.deque[Update] = collections.deque()
         has_sent_all = False
         while True:
-            while not has_sent_all and self._may_send(nodes, pending):
+            lead = self._lead(pending[0] if pending else self.updates.peek(1)[0], nodes.shown)
+            while not pending and nodes.is_full:
+                nodes.wait()
+            while not has_sent_all and len(pending) < lead and not (pending and nodes.is_full):
                 update = self.updates.pop()
                 following = self.updates.peek(1)
                 has_sent_all = not following or not demand.covers(following[0])
@@ -109,6 +113,7 @@ class Call:
                     self._require_no_changes(update)
                 nodes.send(update, has_sent_all, self.updates.seed)
                 pending.append(update)
+            self.updates.peek(max(0, lead - len(pending)) + 1)  # also those that a full disk has held back
             update = pending.popleft()
             results = self._results_of(nodes, update)
             self._shown, nodes.shown = update, self._end_of(update)
@@ -120,35 +125,33 @@ class Call:
             if is_last:
                 return
 
-    def _may_send(self, nodes: Nodes, pending: collections.deque[Update]) -> bool:
-        while not pending and nodes.is_full:
-            nodes.wait()
-        if len(pending) < _LEAST_AHEAD:
-            return not pending or not nodes.is_full
-        batches = nodes.sent - nodes.shown
-        has_room = batches < min(_PLANNED + nodes.shown, _MOST_AHEAD) and len(pending) * pending[0].bytes < _AHEAD_BYTES
-        return has_room and not nodes.is_full
+    def _lead(self, update: Update, shown: int) -> int:
+        """Return how many updates the nodes get before the loop has the results of the next one."""
+        by_batches = min(_PLANNED + shown, _MOST_AHEAD) / self.jobs.options.machines
+        return max(_LEAST_AHEAD, math.ceil(min(by_batches, _AHEAD_BYTES / max(1, update.bytes))))
 
     def _end_of(self, update: Update) -> int:
         return update.first + len(update.batches) - self._first
 
     def _require_no_changes(self, update: Update) -> None:
         for taken in update.batches:
-            if changed := [variable.path for variable in taken.trace.writes if variable in taken.trace.reads]:
-                remedy = "Call model.eval() first, return what it counts, or use train"
-                cause = f"evaluate takes a step that changes nothing, but this one changes {changed[0]}"
+            if changed := taken.trace.lasting_writes:
+                remedy = "Use train" if taken.trace.optimizers else "Return what it counts, and call model.eval() first"
+                cause = f"evaluate takes a step that changes nothing, but this one changes {changed[0].path}"
                 raise TranslationError(f"{users_line().quoted}: {cause}. {remedy}")
 
     def _results_of(self, nodes: Nodes, update: Update) -> list[Any]:
         values, form = nodes.values(self._end_of(update)), nodes.form
-        if values is None:  # an evaluation has lost them with a node
-            self.objects.tripwire.disarm()
-            return [self.tracer.subject.step(taken.batch.nest) for taken in update.batches]
         rows = np.array(values).reshape(-1, form.room)
         own = rows[: form.pooled] * len(update.batches)  # the nodes have divided them
         return [taken.trace.result(taken.batch, own[row], rows[-1]) for row, taken in enumerate(update.batches)]
 
     def _end_epoch(self, nodes: Nodes, demand: Demand, update: Update) -> None:
+        try:
+            self.objects.require_unchanged()
+        except TranslationError:
+            self._shown = None  # so that none of the epoch's steps counts
+            raise
         for variable, value in nodes.last_state(self._written).items():
             variable.value = value
         digests = demand.digests | digests_of(self._written)
@@ -183,7 +186,8 @@ class Call:
             return {}
         end = self._end_of(update)
         if not nodes.has_state_after(end):
-            nodes.journal.end()
+            if not self.is_done:  # otherwise the loop may have been left by an error, after which the call can resume
+                nodes.journal.end()
             remedy = "Run the script again, which then begins this call anew"
             raise TranslationError(f"the loop needs the model of a batch that the resumed call has passed. {remedy}")
         if not self.is_done:
@@ -200,16 +204,22 @@ class Call:
         self.objects.tripwire.disarm()
         self.updates.reminder.close()
 
-    def abandon(self) -> None:
-        """Give the user's objects the state after the last result that the loop has got, and stop the nodes."""
+    def abandon(self, has_failed: bool = False) -> None:
+        """Give the user's objects the state after the last result that the loop has got, and stop the nodes.
+
+        If a resumed call has passed that state, they get the one before the call. That is an error, unless the call
+        has failed with another one.
+        """
         if self.is_done:
             return
         self._release()
         nodes, update = self._nodes, self._shown
-        if nodes and update and not nodes.has_state_after(self._end_of(update)):
+        if has_failed and nodes and update and not nodes.has_state_after(self._end_of(update)):
             update = None
         try:
-            if not (self._is_in_body and self.objects.is_loaded):
+            if self._is_in_body and self.objects.is_loaded:
+                self.objects.leave_loaded()
+            else:
                 self._return_to(update)
         except BaseException:
             self._return_to(None)

@@ -15,6 +15,7 @@ from dlnode._run._options import Options
 from dlnode._run._workspace import Workspace
 from dlnode.torch._call import Call
 from dlnode.torch._jobs import Jobs
+from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._tracer import Experience
 
 OLDEST, NEWEST = "2.11", "2.16"  # the supported releases of PyTorch; CI tests both
@@ -29,7 +30,7 @@ class Cluster(Options):
 
     Attributes:
         model_sha256: A hash of the parameters and buffers that the last call of `train` has used, as it has left them.
-            It is the same wherever the model was trained.
+            It is the same wherever the model was trained. It is empty unless that call has reached its end.
     """
 
     __doc__ = f"{__doc__}\n    {Options.__doc__}"
@@ -89,6 +90,8 @@ class Cluster(Options):
 
     def _results(self, session: _Session, begin: Callable[[], Call]) -> Iterator[Any]:
         call = begin()
+        if call.is_training:
+            self.model_sha256 = ""
         with session.leaving(call), contextlib.closing(call.results()) as results:
             for result in results:
                 if call.is_done and call.model_sha256:
@@ -97,7 +100,8 @@ class Cluster(Options):
                 yield result
                 if call.is_done and not was_done:
                     remedy = "Train on itertools.islice(batches, n) at a time, and make the other call in between"
-                    raise TranslationError(f"another call of the cluster, or its end, has ended this one. {remedy}")
+                    cause = "another call of the cluster, or its end, has ended this one"
+                    raise TranslationError(f"{users_line().quoted}: {cause}. {remedy}")
 
 
 class _Session:
@@ -107,10 +111,13 @@ class _Session:
         self.workspace = Workspace(options.dir)
         self.jobs, self.experience = Jobs(options, self.workspace), Experience(lambda: self.workspace.scratch)
         self.unstarted = 0  # the calls whose results nobody has asked for
+        self._is_closed = False
         self._call: Call | None = None
         self._failure: BaseException | None = None  # of a call that the loop has left, which has no caller
 
     def begin(self, *arguments: Any) -> Call:
+        if self._is_closed:
+            raise ValueError("the cluster was closed before the results of its call were read. Read them within `with`")
         self.unstarted -= 1
         self._end_call()
         self._call = Call(self.jobs, self.experience, *arguments)
@@ -118,7 +125,7 @@ class _Session:
 
     @contextlib.contextmanager
     def leaving(self, call: Call) -> Iterator[None]:
-        """Python ignores an error of an iterator that a loop has left, so the next use of the cluster raises that."""
+        """Python ignores an error of an iterator that a loop has left, so the next use of the model raises that."""
         try:
             yield
         except GeneratorExit:
@@ -126,21 +133,24 @@ class _Session:
                 call.abandon()
             except BaseException as error:
                 self._failure = error
+                call.objects.fail_on_use(error)
             raise
 
-    def _end_call(self) -> None:
+    def _end_call(self, has_failed: bool = False) -> None:
         call, failure, self._call, self._failure = self._call, self._failure, None, None
-        if failure:
-            raise failure
         if call:
-            call.abandon()
+            call.objects.tripwire.disarm()
+            call.abandon(has_failed)
+        if failure and not has_failed:
+            raise failure
 
     def close(self, error: BaseException | None) -> None:
         """Keep a run only if an error has interrupted its call, so that a restarted script can resume that."""
+        self._is_closed = True
         with contextlib.ExitStack() as stack:
             stack.callback(self.workspace.__exit__, type(error), error, None)
             stack.callback(self.jobs.end, keeps_call=bool(error) and not isinstance(error, TranslationError))
-            self._end_call()
+            self._end_call(has_failed=bool(error))
         if self.unstarted and not error:
             cause = "train and evaluate compute nothing until their results are read, as map does"
             warn(f"{cause}, and those of a call never were. Loop over them, or call list", RuntimeWarning)

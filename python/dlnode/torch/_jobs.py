@@ -83,7 +83,7 @@ class Demand:
     def key(self, plan: Json) -> str:
         """Return a hash by which a restarted script recognizes this call, apart from its data."""
         values = [self.digests.get(variable) for variable in self.variables]
-        text = json.dumps([values, self.main.digest, plan["batch"], plan.get("sync")])
+        text = json.dumps([values, self.main.digest, self.first.batches[0].settings, plan["batch"], plan.get("sync")])
         return hashlib.sha256(text.encode()).hexdigest()
 
 
@@ -101,6 +101,7 @@ class Jobs:
         self._plans: dict[str, Json] = {}  # by the digest of a step
         self._largest = self._room = 0  # that an earlier call has needed
         self._said: set[str] = set()
+        self._explained: set[Path] = set()  # the interrupted runs of which the user knows why they do not resume
         self._has_started = False
 
     def end(self, keeps_call: bool = False) -> None:
@@ -114,7 +115,7 @@ class Jobs:
     def nodes_for(self, demand: Demand, seed: int | None) -> Nodes:
         """Return nodes that have begun an epoch for some updates."""
         most = MOST_LOGS // (1 + self.pooling.batches) if self.pooling else MOST_LOGS
-        remedy = "Let it return less, such as a count in place of the outputs"
+        remedy = "Use smaller batches, or return less, such as a count in place of the outputs"
         require(demand.room <= most, f"the step returns {demand.room - 1} values, want fewer than {most}. {remedy}")
         self._largest, self._room = max(self._largest, demand.size), max(self._room, demand.room)
         key = demand.key(self._plan(demand)) if demand.is_training else ""
@@ -205,7 +206,9 @@ class Jobs:
             if not journal or journal.key != key or not run.given:
                 continue
             if not self.options.same_data and not journal.began_with(demand.first):
-                self._say_once(f"{run.path} began this call with another batch. To resume it, pass same_data=True")
+                cause = f"this call begins anew, since the interrupted one in {run.path} had another first batch"
+                self._say_once(f"{cause}. To resume that one, shuffle alike or pass same_data=True")
+                self._explained.add(run.path)
             elif self.workspace.take(run):
                 self.end()
                 say(f"resuming the interrupted call in {run.path}")
@@ -218,8 +221,9 @@ class Jobs:
 
     def _start(self, demand: Demand) -> Nodes:
         for old in self.workspace.candidates():
-            if old.version == VERSION and Journal.read(old.path):
-                self._say_once(f"keeping {old.path}. Its call resumes once the script reaches it with the same state")
+            if old.version == VERSION and old.path not in self._explained and Journal.read(old.path):
+                condition = "once the script reaches it with the same weights and settings"
+                self._say_once(f"keeping {old.path}. Its interrupted call resumes {condition}, which this call has not")
         plan, pooled, main = self._plan(demand), self.options.machines, demand.main
         slots = [Slot.of(variable) for variable in demand.variables]
         arrays = main.arrays(demand.example.batch, demand.example.numbers, 0, [0, 0, 0])

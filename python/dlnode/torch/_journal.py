@@ -1,7 +1,7 @@
 """Records the running call in the directory of its run, so that a restarted script can resume within it.
 
     call.json      by which the script recognizes the call, and where it lies in the run
-    call.batches   a hash of each batch that the feed has got
+    call.batches   the `Mark` of each batch that the feed has got
     call.results   a line of JSON with the values of each update that the nodes have reported
 """
 
@@ -12,11 +12,31 @@ import json
 import os
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from typing import Any, NamedTuple
 
 from dlnode._data._blocks import Position
-from dlnode._data._encoding import HASH_BYTES, hash_of
+from dlnode._data._encoding import hash_of
 from dlnode._run._workspace import replace_file
 from dlnode.torch._updates import Update
+
+_PART = 16  # bytes of each hash in a mark
+_MARK = 2 * _PART + 1
+
+
+class Mark(NamedTuple):
+    """By this, a restarted script recognizes a batch."""
+
+    data: bytes
+    settings: bytes  # the numbers of Python that it brings, such as learning rates
+    flags: bytes
+
+    @staticmethod
+    def of(part_hashes: bytes, settings: Any, flags: int) -> Mark:
+        return Mark(hash_of([part_hashes])[:_PART], hash_of([repr(settings).encode()])[:_PART], bytes([flags]))
+
+    @staticmethod
+    def decode(stored: bytes) -> Mark:
+        return Mark(stored[:_PART], stored[_PART:-1], stored[-1:])
 
 
 @dataclass
@@ -32,7 +52,7 @@ class Journal:
     seed: int | None
     first_data: str = ""  # the hash of the first batch
 
-    batches: list[bytes] = field(default_factory=list)
+    batches: list[Mark] = field(default_factory=list)
     results: dict[int, list[float]] = field(default_factory=dict)  # by the number of batches up to their update's end
 
     @staticmethod
@@ -46,8 +66,8 @@ class Journal:
         except FileNotFoundError:
             return None
         with contextlib.suppress(FileNotFoundError):
-            hashes = (run / "call.batches").read_bytes()
-            journal.batches = [hashes[end - HASH_BYTES : end] for end in range(HASH_BYTES, len(hashes) + 1, HASH_BYTES)]
+            marks = (run / "call.batches").read_bytes()
+            journal.batches = [Mark.decode(marks[end - _MARK : end]) for end in range(_MARK, len(marks) + 1, _MARK)]
             for line in (run / "call.results").read_bytes().splitlines():
                 with contextlib.suppress(ValueError):  # a killed process has cut the line, so it is computed again
                     end, values = json.loads(line)
@@ -66,8 +86,22 @@ class Journal:
             saved = {name: value for name, value in fields.items() if name not in ("run", "batches", "results")}
             replace_file(self.run / "call.json", json.dumps(saved))
 
-    def note_batch(self, index: int, digest: bytes) -> None:
-        self._write("call.batches", digest, index * HASH_BYTES)
+    def note_batch(self, index: int, mark: Mark) -> None:
+        self._write("call.batches", b"".join(mark), index * _MARK)
+
+    def require_batch(self, index: int, mark: Mark, same_data: bool) -> None:
+        """Raise ValueError unless a batch may stand for the one that the interrupted call has had."""
+        if index >= len(self.batches):
+            return
+        had, anew = self.batches[index], "To begin anew, delete that directory"
+        if mark.flags != had.flags:
+            raise ValueError(f"the interrupted call in {self.run} had another number of batches. {anew}")
+        if mark.settings != had.settings:
+            cause = f"at batch {index}, the interrupted call in {self.run} had another learning rate or other number"
+            raise ValueError(f"{cause}. {anew}")
+        if mark.data != had.data and not same_data:
+            cause = f"batch {index} differs from the one that {self.run} has trained on"
+            raise ValueError(f"{cause}. To resume that call all the same, pass same_data=True. {anew}")
 
     def note_results(self, results: dict[int, list[float]]) -> None:
         self.results |= results

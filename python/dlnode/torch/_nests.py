@@ -20,7 +20,7 @@ def map_leaves(function: Callable[[Any], Any], nest: Any, structure: list[Any] |
         return map_leaves(function, part, structure)
 
     is_sequence = isinstance(nest, (tuple, list))
-    if is_sequence and nest and all(isinstance(item, str) for item in nest):
+    if isinstance(nest, torch.Size) or is_sequence and nest and all(isinstance(item, str) for item in nest):
         return function(nest)
     members = nest if is_sequence or isinstance(nest, dict) else _attributes(nest)
     if members is None:

@@ -29,7 +29,7 @@ from dlnode._run._options import Options
 from dlnode._run._states import States
 from dlnode._run._tensors import read_arrays
 from dlnode._run._workspace import Run
-from dlnode.torch._journal import Journal
+from dlnode.torch._journal import Journal, Mark
 from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, idle_program
 from dlnode.torch._updates import Update
 
@@ -147,7 +147,7 @@ class Nodes:
         for row, (taken, step) in enumerate(zip(update.batches, update.steps)):
             arrays = step.arrays(taken.batch, taken.numbers, row, [seed or 0, 0, (update.first + row) << 32])
             flags = Flags.IS_LAST * (is_last and taken is update.batches[-1]) | Flags.VALIDATES * (not is_training)
-            self._append(arrays, step.samples, self._program(step), flags)
+            self._append(arrays, step.samples, self._program(step), flags, taken.settings)
             self.sent += 1
         if is_last and is_training and self.writer.position.epoch == self.journal.epoch:
             self.writer.append(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
@@ -160,17 +160,16 @@ class Nodes:
             self._keys[step] = hash_of([repr([step.digest, places, layout.kind, epoch]).encode()])
         return self._programs.get(self._keys[step], lambda: as_text(step.encode(layout)))
 
-    def _append(self, arrays: list[Any], samples: int, program: bytes, flags: int) -> None:
+    def _append(self, arrays: list[Any], samples: int, program: bytes, flags: int, settings: Any = ()) -> None:
         own = b"" if program == self._main else program
         part = samples if self.form.pooled > 1 else self.form.microbatch
         batch = Tensors(arrays, samples, own, is_for_step=True).divided(part, self._hashing.map)
-        digest = hash_of([batch.part_hashes, bytes([flags])])
+        mark = Mark.of(batch.part_hashes, settings, flags)
         if self.sent >= self._earlier:
-            self.journal.note_batch(self.sent, digest)
+            self.journal.note_batch(self.sent, mark)
             self.writer.append(batch, flags)
-        elif not self.same_data and self.journal.batches[self.sent : self.sent + 1] not in ([], [digest]):
-            remedy = "To resume that call all the same, pass same_data=True. To begin anew, choose another dir"
-            raise ValueError(f"batch {self.sent} differs from the one that {self.run.path} has trained on. {remedy}")
+        else:
+            self.journal.require_batch(self.sent, mark, self.same_data)
 
     @property
     def is_full(self) -> bool:
@@ -179,17 +178,26 @@ class Nodes:
 
     # Results
 
-    def values(self, end: int) -> list[float] | None:
-        """Wait for what the nodes report for an update. Return None if that was lost with a node, in an evaluation."""
+    def values(self, end: int) -> list[float]:
+        """Wait for what the nodes report for an update. If that was lost with a node, this machine computes it."""
         while end not in self.journal.results and self._reported < end and not self._state:
             self.wait()
         values = self.journal.results.pop(end, None)
-        if values is None and self.layout.kind == "train":
-            self.states.keep_checkpoint(self.journal.first_step + self.shown)
-            values = self.states.logs_after(self.journal.first_step + end)
-        while values and not values[0] > 0:  # the step has failed, and the program will say why
+        if values is None:
+            self._keep_checkpoint()
+            steps = end if self.layout.kind == "train" else 1
+            values = self.states.logs_after(self.journal.first_step + steps, self._in_feed(end))
+        while not values[0] > 0:  # the step has failed, and the program will say why
             self.wait()
         return values
+
+    def _in_feed(self, end: int) -> int:
+        """Return the number of all batches of the feed up to an update. An evaluation follows an idle step."""
+        return self.journal.first_batch + (self.layout.kind == "test") + end
+
+    def _keep_checkpoint(self) -> None:
+        """Let the feed delete the batches that nobody can ask for any more."""
+        self.states.keep_checkpoint(most_batches=self._in_feed(self.shown))
 
     def wait(self) -> None:
         """Handle the next event."""
@@ -216,8 +224,8 @@ class Nodes:
             self.journal.note_results(results)
 
     def _take_progress(self, report: Json) -> None:
+        self._keep_checkpoint()
         if self.layout.kind == "train":
-            self.states.keep_checkpoint(self.journal.first_step + self.shown)
             self.on_progress(report)
             if report.get("waiting"):  # they have sent all logs that they will
                 self._reported = max(self._reported, report["step"] - self.journal.first_step)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 
 import torch
 
@@ -18,12 +18,15 @@ from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Trace, Variable
 from dlnode.torch._trace._tracer import Experience, Tracer
-from dlnode.torch._trace._watch import Moment
+from dlnode.torch._trace._watch import Moment, Watch
 from dlnode.torch._tripwire import Tripwire
 
 Values = Mapping[Variable, torch.Tensor]
 
-_SHORTER_CALLS = "To do that every n steps, train on itertools.islice(batches, n) at a time"
+_ELSEWHERE = (
+    "Move that into the step, or let the batch bring it, as enumerate(batches) does. "
+    "To do it only every n steps, train on itertools.islice(batches, n) at a time"
+)
 
 
 class Objects:
@@ -39,33 +42,43 @@ class Objects:
         self._loaded: Values = {}
         self._touched: dict[Variable, None] = {}  # by the running code of the user
         self._guarded: Trace | None = None  # the latest trace whose tensors the tripwire has
+        self._knows_aliases = False
+        self._failure: BaseException | None = None  # that the next use of a tensor raises
         self._thread = threading.get_ident()
         self._is_reading = False
 
     def _arm(self) -> None:
         tracer = self.tracer
         if tracer.traces and tracer.traces[-1] is not self._guarded:
-            trace, variables = tracer.traces[-1], tracer.variables.all.values()
+            self._guarded, variables = tracer.traces[-1], tracer.variables.all.values()
             self.tripwire.disarm()
-            snapshots = trace.before, trace.after
-            pairs = [(x, v) for v in variables for snapshot in snapshots if (x := v.tensor_in(snapshot)) is not None]
-            if not self._guarded:
-                self.tripwire.add_aliases({id(tensor.untyped_storage()): variable for tensor, variable in pairs})
-            self.tripwire.add(pairs)
-            self._guarded = trace
+            snapshots = self._guarded.before, self._guarded.after
+            self.tripwire.add((x, v) for v in variables for each in snapshots if (x := v.tensor_in(each)) is not None)
+        if self._guarded and not self._knows_aliases:
+            self.tripwire.disarm()
+            self.tripwire.find_aliases()
+            self._knows_aliases = True
         self.tripwire.arm()
 
-    def _on_use(self, variable: Variable, function: str) -> None:
+    def fail_on_use(self, failure: BaseException) -> None:
+        """Keep the script from going on with a model that lacks some steps, after an error that had no caller."""
+        self._failure = failure
+        self.tripwire.arm()
+
+    def _on_use(self, variable: Variable) -> None:
+        if self._failure:
+            self.tripwire.disarm()
+            raise self._failure
         is_stale = self.is_training and variable in self.tracer.variables.written
         if is_stale and (self._is_reading or threading.get_ident() != self._thread):
             who = "the source of the batches" if self._is_reading else "another thread"
             cause = f"{who} uses {variable.path}, which the nodes are changing"
             raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step, or between two calls of train")
         if self._shown and is_stale:
-            moment, dropped = self._shown
-            if function == "grad" and any(other.path == f"{variable.path}.grad" for other in dropped):
-                cause = f"the loop uses the gradient of {variable.path}, which the nodes do not keep"
-                raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step")
+            if variable.is_gradient and variable in self._shown[1]:
+                parameter = variable.path.removesuffix(".grad")
+                cause = f"the loop uses the gradient of {parameter}, which the nodes do not keep"
+                raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step, which may return its norm")
             self.load_shown()
         self._touched[variable] = None
 
@@ -90,11 +103,35 @@ class Objects:
         self._arm()
 
     def load_shown(self) -> None:
-        """Give the tensors their values after the batch that the body has, unless they have these."""
+        """Give the tensors their values after the batch that the body has, unless they have these.
+
+        The gradients that the nodes do not keep stay guarded, since the eager loop would show them.
+        """
         if self._shown and not self.is_loaded:
-            self._loaded = self.fetch()
-            self.load(self._loaded, self._shown[0].watch.snapshot, self._shown[1])
-            self.is_loaded = True
+            (moment, dropped), self._loaded = self._shown, self.fetch()
+            gradients = {variable for variable in dropped if variable.is_gradient}
+            self.load(self._loaded, moment.watch.snapshot, dropped, spared=gradients)
+            self.tripwire.arm(gradients)
+            self.is_loaded, self._knows_aliases = True, False
+
+    def leave_loaded(self) -> None:
+        """Let the tensors stay as a body has left them, which has used them and then left the loop."""
+        assert self._shown, "a body has run"
+        moment, dropped = self._shown
+        for variable in dropped:
+            if variable.is_gradient and variable.tensor_in(moment.watch.snapshot) is not None:
+                self._remove(variable, moment.watch.snapshot)
+
+    def require_unchanged(self) -> None:
+        """Refuse changes that no tripwire notices, since they go through NumPy."""
+        tracer, first = self.tracer, self.tracer.traces[0].before
+        self.tripwire.disarm()
+        constants = (variable for variable in tracer.read if variable not in tracer.variables.written)
+        changed = [v.path for v in constants if _differs(v.tensor_in(tracer.snapshot), v.value)]
+        changed += Watch(first, tracer.names, tracer.subject.lifted).changed_arrays() if first.progress else ()
+        if changed:
+            cause = f"{changed[0]} has changed during the call, but the nodes have computed with its first values"
+            raise TranslationError(f"{users_line().quoted}: {cause}. Let the batch bring it")
 
     def end_body(self, present: Moment) -> None:
         """Return to the tracer's state. Raise TranslationError if the body has changed what the step reads."""
@@ -107,7 +144,7 @@ class Objects:
             removed = {variable.path for variable in dropped} if self.is_loaded else ()
             changed += (path for path in [*described, *replaced] if path not in removed)
         if numbers or changed:
-            remedy = "Do that in the step, or where the batches are made" if numbers else _SHORTER_CALLS
+            remedy = "Do that in the step, or where the batches are made" if numbers else _ELSEWHERE
             cause = f"the body of the loop changes {[*numbers, *changed][0]}, but the nodes have passed its batch"
             raise TranslationError(f"{users_line().quoted}: {cause}. {remedy}")
         self._shown, self._loaded = None, {}
@@ -126,12 +163,14 @@ class Objects:
 
     # Loading
 
-    def load(self, values: Values, snapshot: Snapshot, dropped: frozenset[Variable] = frozenset()) -> None:
+    def load(
+        self, values: Values, snapshot: Snapshot, dropped: frozenset[Variable], spared: Container[Variable] = ()
+    ) -> None:
         """Give each tensor that a trace has written its value, which by default is that before the running epoch."""
         self.tripwire.disarm()
         for variable in self.tracer.variables.written:
             tensor, value = variable.tensor_in(snapshot), values.get(variable, variable.value)
-            if tensor is None:
+            if tensor is None or variable in spared:
                 continue
             if variable not in dropped and value is not None:
                 _assign(tensor, value)

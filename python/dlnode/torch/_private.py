@@ -75,6 +75,11 @@ def sparse_parts(matrix: torch.Tensor) -> tuple[torch.Tensor, torch.Tensor]:
     return matrix._indices(), matrix._values()
 
 
+def count_hooks(tensor: Any) -> int:
+    """Return the number of the functions that the backward pass calls for a tensor."""
+    return len(tensor._backward_hooks or ()) + len(tensor._post_accumulate_grad_hooks or ())
+
+
 def is_convolution(module: Any) -> bool:
     return isinstance(module, torch.nn.modules.conv._ConvNd)
 

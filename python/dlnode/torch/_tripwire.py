@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import gc
 import itertools
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable
 from typing import Any, Generic, TypeVar
 
 import torch
@@ -17,11 +17,11 @@ T = TypeVar("T")
 
 # These say nothing about the values of a tensor.
 _HARMLESS = {
-    "shape", "dtype", "device", "layout", "ndim", "is_cuda", "is_leaf", "is_sparse", "requires_grad",
+    "shape", "dtype", "device", "layout", "ndim", "is_cuda", "is_leaf", "is_sparse", "requires_grad", "grad",
     "size", "dim", "numel", "nelement", "element_size", "is_floating_point", "is_complex", "__len__", "__hash__",
 }  # fmt: skip
 
-_armed: dict[int, tuple[torch.Tensor, Callable[[str], None]]] = {}  # by id, with the function that gets each use
+_armed: dict[int, tuple[torch.Tensor, Callable[[], None]]] = {}  # by id, with the function that gets each use
 
 
 @functools.cache
@@ -30,14 +30,15 @@ def _armed_class(plain: Any) -> type:
         name = getattr(function, "__name__", "")
         is_getter = name == "__get__"
         name = getattr(function.__self__, "__name__", "") if name in ("__get__", "__set__") else name
-        if name not in _HARMLESS or name == "requires_grad" and not is_getter:
+        if name not in _HARMLESS or name in ("requires_grad", "grad") and not is_getter:
             for tensor in tensors_in([*args, *(kwargs or {}).values()]):
-                _trip(tensor, name)
+                _trip(tensor)
         with _private.ignoring_subclasses():
-            return function(*args, **kwargs or {})
+            result = function(*args, **kwargs or {})
+        return _trip(result) if name == "grad" else result
 
     def tripping(name: str) -> Any:  # these read the class of the tensor before they call any function
-        return lambda tensor, *args: getattr(_trip(tensor, name), name)(*args)
+        return lambda tensor, *args: getattr(_trip(tensor), name)(*args)
 
     methods = {name: tripping(name) for name in ("__deepcopy__", "__reduce_ex__", "__repr__")}
     members = {"__torch_function__": classmethod(use), "__slots__": (), **methods}
@@ -45,9 +46,9 @@ def _armed_class(plain: Any) -> type:
     return armed
 
 
-def _trip(tensor: torch.Tensor, name: str) -> torch.Tensor:
+def _trip(tensor: torch.Tensor) -> torch.Tensor:
     if armed := _armed.get(id(tensor)):
-        armed[1](name)
+        armed[1]()
         _disarm(tensor)
     return tensor
 
@@ -58,36 +59,44 @@ def _disarm(tensor: torch.Tensor) -> None:
 
 
 class Tripwire(Generic[T]):
-    """Calls `on_use` with the tag of a tensor and the name of a function, before that is first applied to it."""
+    """Calls `on_use` with the tag of a tensor, before any function first uses its values."""
 
-    def __init__(self, on_use: Callable[[T, str], None]) -> None:
+    def __init__(self, on_use: Callable[[T], None]) -> None:
         self.on_use = on_use
         self._tensors: dict[int, tuple[torch.Tensor, T]] = {}
+        self._aliases: set[int] = set()  # the keys of those that `find_aliases` has added
         self.is_armed = False  # whether all of them are
 
     def add(self, tensors: Iterable[tuple[torch.Tensor, T]]) -> None:
-        self._tensors.update({id(tensor): (tensor, tag) for tensor, tag in tensors})
+        added = {id(tensor): (tensor, tag) for tensor, tag in tensors}
+        self._tensors |= added
+        self._aliases -= added.keys()
         self.is_armed = False
 
-    def add_aliases(self, tags: Mapping[int, T]) -> None:
-        """Add all tensors that have one of some storages, as those of an earlier state_dict do."""
+    def find_aliases(self) -> None:
+        """Add all tensors that share the storage of an added one, as those of a state_dict do. None may be armed."""
+        self._tensors = {key: pair for key, pair in self._tensors.items() if key not in self._aliases}
+        tags = {id(tensor.untyped_storage()): tag for tensor, tag in self._tensors.values()}
         everything, kinds = gc.get_objects(), {torch.Tensor, torch.nn.Parameter}
         tensors = itertools.compress(everything, map(kinds.__contains__, map(type, everything)))
-        dense = (x for x in tensors if x.layout == torch.strided and x.is_cpu)
-        self.add((x, tags[id(x.untyped_storage())]) for x in dense if id(x.untyped_storage()) in tags)
+        dense = (x for x in tensors if x.layout == torch.strided and x.is_cpu and id(x) not in self._tensors)
+        aliases = {id(x): (x, tags[id(x.untyped_storage())]) for x in dense if id(x.untyped_storage()) in tags}
+        self._tensors |= aliases
+        self._aliases = set(aliases)
 
-    def arm(self) -> None:
+    def arm(self, only: Container[T] | None = None) -> None:
+        """Arm all tensors, or only those with some tags."""
         if self.is_armed:
             return
         for key, (tensor, tag) in self._tensors.items():
-            if key not in _armed:
+            if key not in _armed and (only is None or tag in only):
                 _armed[key] = tensor, functools.partial(self._use, tag)
                 tensor.__class__ = _armed_class(tensor.__class__)
-        self.is_armed = True
+        self.is_armed = only is None
 
-    def _use(self, tag: T, name: str) -> None:
+    def _use(self, tag: T) -> None:
         self.is_armed = False
-        self.on_use(tag, name)
+        self.on_use(tag)
 
     def disarm(self) -> None:
         self.is_armed = False

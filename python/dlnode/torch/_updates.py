@@ -71,12 +71,17 @@ class Updates:
                 dropped = set().union(*(trace.writes for trace in traces))
             else:
                 consumed = set().union(*(trace.consumed for trace in traces))
-                unread = (self.tracer.overwritten | consumed) - self.tracer.read
+                unread = (self._without_unused_gradients(self.tracer.overwritten) | consumed) - self.tracer.read
                 dropped = set().union(*(trace.disposable for trace in traces))
                 dropped &= following.batches[0].trace.overwritten | unread if following else unread
             update.dropped = frozenset(dropped)
             yield update
             update = following
+
+    def _without_unused_gradients(self, variables: set[Variable]) -> set[Variable]:
+        """If no step changes a parameter, then the code after the call may need its gradient for that."""
+        used = {f"{variable.path}.grad" for variable in self.tracer.variables.written}
+        return {variable for variable in variables if not variable.is_gradient or variable.path in used}
 
     def _grouped(self) -> Iterator[Update]:
         pooling = self.tracer.subject.pooling

@@ -13,7 +13,8 @@ from typing import Any
 
 import pytest
 import torch
-from dlnode.torch import Cluster, _nodes
+from dlnode._data import _blocks
+from dlnode.torch import Cluster, TranslationError, _nodes
 from loops import Trainer, batches, network, seed
 from torch import nn
 
@@ -78,9 +79,11 @@ def test_a_killed_script_resumes_within_its_call(uninterrupted: Any, tmp_path: P
 
 
 def test_an_interrupted_call_resumes_only_with_its_data(tmp_path: Path, capsys: Any) -> None:
-    def run(data: Any, last: int) -> None:
-        with Cluster(dir=tmp_path) as cluster:
-            for index, _ in enumerate(cluster.train(noisy_trainer().step, data)):
+    def run(data: Any, last: int, rate: float = 0.001, **options: Any) -> None:
+        own = noisy_trainer()
+        own.optimizer.param_groups[0]["lr"] = rate
+        with Cluster(dir=tmp_path, **options) as cluster:
+            for index, _ in enumerate(cluster.train(own.step, data)):
                 if index == last:
                     raise KeyboardInterrupt
 
@@ -88,23 +91,58 @@ def test_an_interrupted_call_resumes_only_with_its_data(tmp_path: Path, capsys: 
     with pytest.raises(KeyboardInterrupt):
         run(data, 20)
     run(data[1:], -1)
-    assert "another batch" in capsys.readouterr().err
+    assert "another first batch" in capsys.readouterr().err
+    run(data, -1, rate=0.1, same_data=True)
+    assert "resuming" not in capsys.readouterr().err
+    with pytest.raises(ValueError, match="another number of batches"):
+        run(data[:10], -1, same_data=True)
     with pytest.raises(ValueError, match="batch 30 differs"):
         run([*data[:30], *data[31:]], -1)
     run(data, -1)
     assert not list(tmp_path.glob("fit-*"))
 
 
-def test_results_that_a_node_has_lost_are_computed_again(uninterrupted: Any, monkeypatch: Any) -> None:
+def test_a_loop_that_leaves_a_resumed_call_too_early_cannot_go_on(tmp_path: Path) -> None:
+    def run(last: int, is_interrupted: bool) -> None:
+        own = noisy_trainer()
+        with Cluster(dir=tmp_path) as cluster:
+            for index, _ in enumerate(cluster.train(own.step, batches(BATCHES))):
+                if index == last and is_interrupted:
+                    raise KeyboardInterrupt
+                if index == last:
+                    break
+            own.model.state_dict()
+            pytest.fail("the script goes on with an untrained model")
+
+    for last in 5, 100, 1:
+        with pytest.raises(KeyboardInterrupt):
+            run(last, is_interrupted=True)
+    with pytest.raises(TranslationError, match="the resumed call has passed"):
+        run(2, is_interrupted=False)
+    assert not list(tmp_path.glob("fit-*"))
+
+
+def test_an_evaluation_may_be_longer_than_the_feed_keeps(monkeypatch: Any) -> None:
+    monkeypatch.setattr(_blocks, "_SAVE_BATCHES", 8)
+    data = batches(BATCHES)
+    with Cluster() as cluster:
+        results = list(cluster.evaluate(lambda batch: batch[1].sum().item(), data))
+    assert results == [labels.sum().item() for _, labels in data]
+
+
+def test_results_that_a_node_has_lost_are_computed_again(monkeypatch: Any) -> None:
+    def program() -> Any:
+        own = noisy_trainer()
+        with Cluster() as cluster:
+            first = [loss.item() for loss in cluster.train(own.step, batches())]
+            noisy = list(cluster.evaluate(lambda batch: own.model[:3](batch[0]).sum().item(), batches(9)))
+            return first, noisy, torch.rand(()), second_epoch(own, cluster)
+
+    wanted = program()
     take, numbers = _nodes.Nodes._take_logs, itertools.count()
 
     def losing(nodes: Any, logs: list[Any]) -> None:
         take(nodes, [log for log in logs if next(numbers) % 3])
 
     monkeypatch.setattr(_nodes.Nodes, "_take_logs", losing)
-    own = noisy_trainer()
-    with Cluster() as cluster:
-        list(cluster.train(own.step, batches()))
-        assert second_epoch(own, cluster) == uninterrupted
-        own.model.eval()
-        assert list(cluster.evaluate(own.count_correct, batches(9))) == list(map(own.count_correct, batches(9)))
+    assert program() == wanted

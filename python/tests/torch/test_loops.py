@@ -6,9 +6,12 @@ import contextlib
 import copy
 import io
 import itertools
+from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
+import numpy as np
 import pytest
 import torch
 from dlnode.torch import Cluster, DifferenceWarning, TranslationError
@@ -124,6 +127,8 @@ CHANGES = {
     "3.bias": lambda own: own.model[3].bias.requires_grad_(False),
     "_forward_hooks": lambda own: own.model.register_forward_hook(lambda *_: None),
     "gradient of": lambda own: own.model[3].weight.grad,
+    "gradient of.*3.bias": lambda own: own.model[3].bias.norm() + own.model[3].bias.grad.norm(),
+    "0.weight": lambda own: own.model[0].weight.register_hook(torch.neg),
 }
 
 
@@ -231,3 +236,102 @@ def test_machines_refuse_accumulation() -> None:
 
     with pytest.raises(TranslationError, match="Remove the accumulation"), Cluster(machines=2) as cluster:
         list(cluster.train(step, [(*batch, index % 2 == 1) for index, batch in enumerate(batches())]))
+
+
+class Settings(torch.utils.data.Dataset):
+    """A dataset with a number that a step reads."""
+
+    def __init__(self) -> None:
+        self.scale = 1.0
+
+    def factor(self, parts: Any) -> Any:
+        return self.scale * parts.function(1) * parts.array[0] * parts.tensor * (1 in parts.members)
+
+
+HIDDEN_CHANGES = {
+    "scale": lambda settings, parts: setattr(settings, "scale", 2.0),
+    "function": lambda settings, parts: setattr(parts, "function", lambda x: 2 * x),
+    "array": lambda settings, parts: parts.array.fill(2),
+    "tensor": lambda settings, parts: parts.alias.fill(2),
+    "members": lambda settings, parts: parts.members.symmetric_difference_update({1, 2}),
+}
+
+
+@pytest.mark.parametrize("changed", HIDDEN_CHANGES)
+def test_a_change_beside_the_model_is_refused(changed: str) -> None:
+    seed()
+    own, settings, tensor = trainer(), Settings(), torch.ones(1)
+    parts = SimpleNamespace(function=lambda x: x, array=np.ones(9000), tensor=tensor, alias=tensor.numpy(), members={1})
+
+    def step(batch: Any) -> Any:
+        return own.step((batch[0] * settings.factor(parts), batch[1]))
+
+    with pytest.raises(TranslationError, match=changed), Cluster() as cluster:
+        for index, _ in enumerate(cluster.train(step, batches(6))):
+            if index == 2:
+                HIDDEN_CHANGES[changed](settings, parts)
+
+
+@dataclass(slots=True)
+class Counter:
+    count: int = 0
+
+
+def test_counters_in_slots_and_in_attributes_of_functions() -> None:
+    def program(cluster: Any) -> Any:
+        own, counter = trainer(), Counter()
+
+        def step(batch: Any) -> Any:
+            counter.count += 1
+            step.count += 2
+            return own.step((batch[0] * (1 + (counter.count % 7 == 0) + (step.count > 18)), batch[1]))
+
+        step.count = 0
+        return list(cluster.train(step, batches(12))), own.state, counter.count, step.count
+
+    compare(program)
+
+
+def test_a_gradient_stays_for_an_optimizer_that_steps_between_calls() -> None:
+    def program(cluster: Any) -> Any:
+        own = trainer()
+
+        def step(batch: Any) -> None:
+            own.optimizer.zero_grad()
+            nn.functional.cross_entropy(own.model(batch[0]), batch[1]).backward()
+
+        for batch in batches(3):
+            list(cluster.train(step, [batch]))
+            own.optimizer.step()
+        return own.state
+
+    compare(program)
+
+
+@pytest.mark.filterwarnings("ignore:the loop uses the model", "ignore:the loop was left early")
+def test_an_alias_that_the_body_makes_and_a_scheduler_that_the_source_steps() -> None:
+    def program(cluster: Any) -> Any:
+        own = trainer()
+        scheduler = optim.lr_scheduler.ExponentialLR(own.optimizer, 0.9)
+
+        def source() -> Any:
+            for batch in batches(30):
+                yield batch
+                scheduler.step()
+
+        for index, _ in enumerate(cluster.train(own.step, source())):
+            if index == 0:
+                weights = own.model.state_dict()
+            if index == 6:
+                seen = weights["3.bias"].clone()
+            if index == 8:
+                break
+        return seen, own.state, scheduler.last_epoch
+
+    compare(program)
+
+
+def test_evaluate_refuses_to_write_a_buffer() -> None:
+    layer = nn.BatchNorm1d(6).eval()
+    with pytest.raises(TranslationError, match="changes layer.running_var"), Cluster() as cluster:
+        next(cluster.evaluate(lambda batch: layer.running_var.copy_(batch[0][0]).sum(), batches()))

@@ -31,7 +31,8 @@ _PRINTS = "the step turns a tensor into text. Return the tensor, and print it in
 _EXPORTS = "the step gives a tensor to NumPy. Use PyTorch's functions, or return it"
 _PACKED = "a packed sequence cannot be traced. Give the layer the padded batch"
 _READS = {
-    **dict.fromkeys(("__bool__", "__float__", "__int__", "__index__", "tolist"), NEEDS_VALUE),
+    **dict.fromkeys(("__bool__", "__float__", "__int__", "__index__"), NEEDS_VALUE),
+    "tolist": "the step needs the values of a tensor in Python. Return the tensor, and call tolist in the loop",
     **dict.fromkeys(("numpy", "__array__", "__dlpack__"), _EXPORTS),
     "__reduce_ex__": "the step saves a tensor. Do that between two calls of train",
     **dict.fromkeys(("__repr__", "__str__", "__format__"), _PRINTS),

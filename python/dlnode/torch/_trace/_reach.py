@@ -38,7 +38,7 @@ _SEQUENCES = list, collections.deque
 _INDEXED = tuple, *_SEQUENCES
 _USUAL_LEAVES = {bool, int, float, str, type(None)}
 _GENERATORS = random.Random, np.random.Generator, np.random.RandomState
-_CLOSED = torch.utils.data.DataLoader, torch.utils.data.Dataset, logging.Logger, io.IOBase, types.ModuleType
+_CLOSED = torch.utils.data.DataLoader, logging.Logger, io.IOBase, types.ModuleType
 _ABSENT: Any = object()
 
 
@@ -106,6 +106,11 @@ def is_leaf(value: Any) -> bool:
     if type(value) in _USUAL_LEAVES or isinstance(value, (dict, torch.Tensor)):
         return type(value) in _USUAL_LEAVES or type(value) is Number
     return is_scalar(value) or bool(numbers_in(value)) or type(value) is tuple and all(map(is_scalar, value))
+
+
+def checksum(array: Any) -> int | None:
+    """Return None for an array that is too large to be compared."""
+    return zlib.crc32(array.tobytes()) if array.nbytes <= _LARGE_ARRAY and array.dtype != object else None
 
 
 class Snapshot:
@@ -189,12 +194,11 @@ class Snapshot:
         elif isinstance(thing, _GENERATORS):
             self.progress[path] = None if isinstance(thing, random.SystemRandom) else pickle.dumps(thing)
         elif isinstance(thing, np.ndarray):
-            is_compared = thing.nbytes <= _LARGE_ARRAY and thing.dtype != object
-            self.progress[path] = zlib.crc32(thing.tobytes()) if is_compared else None
+            self.progress[path] = checksum(thing)
         elif isinstance(thing, (dict, tuple, set, *_SEQUENCES)):
             self._enter_container(path, thing)
         elif isinstance(thing, types.FunctionType):
-            self._enter_function(thing)
+            self._enter_function(path, thing)
         elif isinstance(thing, (types.MethodType, functools.partial, property, staticmethod, classmethod)):
             self._enter_wrapper(path, thing)
         elif isinstance(thing, Scheduler):  # its steps stay in Python, and a `Moment` has its attributes
@@ -205,6 +209,9 @@ class Snapshot:
                 names = (name for name in vars(base) if name == "__call__" or not name.startswith("__"))
                 members = ((f"{base.__name__}.{name}", name, None if name == "__call__" else name) for name in names)
                 self._hold(thing, base.__name__, _Attributes(base), members)
+        elif isinstance(thing, torch.utils.data.Dataset):  # only its settings, and not its data
+            settings = (name for name, value in getattr(thing, "__dict__", {}).items() if type(value) in _USUAL_LEAVES)
+            self._hold(thing, path, _Attributes(thing), ((f"{path}.{name}", name, name) for name in settings))
         elif not isinstance(thing, _CLOSED) and not type(thing).__module__.startswith("dlnode."):
             self._enter_object(path, thing)
 
@@ -230,7 +237,7 @@ class Snapshot:
     def _key_text(self, key: Any, index: int) -> str:
         return repr(key) if is_leaf(key) else self.objects.get(id(key), [f"key {index}"])[0]
 
-    def _enter_function(self, function: types.FunctionType) -> None:
+    def _enter_function(self, path: str, function: types.FunctionType) -> None:
         code = function.__code__
         for name, cell in zip(code.co_freevars, function.__closure__ or ()):
             if id(cell) not in self.objects:  # functions share their variables
@@ -241,6 +248,7 @@ class Snapshot:
             return
         defaults = ((f"{code.co_name}.{name}", name, None) for name in ("__defaults__", "__kwdefaults__"))
         self._hold(function, code.co_name, _Attributes(function), defaults)
+        self._hold(function, path, vars(function), ((f"{path}.{name}", name, name) for name in vars(function)))
         names = dict.fromkeys(name for each in nested_code(code) for name in each.co_names)
         modules, opened = [("", function.__globals__)], set()
         while modules:
@@ -275,6 +283,8 @@ class Snapshot:
         if not is_of_library(type(thing)):
             self._link(thing, type(thing))
             self._pending.append((type(thing).__name__, type(thing)))
+            slots = ((f"{path}.{name}", name, name) for name in _slots(type(thing)))
+            self._hold(thing, path, _Attributes(thing), slots)
         attributes = getattr(thing, "__dict__", None)
         if not isinstance(attributes, dict):
             return
@@ -285,6 +295,11 @@ class Snapshot:
             self.optimizer_paths.add(f"{path}.state")
         members = [(f"{path}.{name}", name, name) for name in attributes if name not in merged]
         self._hold(thing, path, attributes, members, is_whole=True)
+
+
+def _slots(kind: type) -> list[str]:
+    members = (member for base in kind.__mro__ if "__slots__" in vars(base) for member in vars(base).values())
+    return [member.__name__ for member in members if isinstance(member, types.MemberDescriptorType)]
 
 
 def _has_schedulers(thing: Any) -> bool:

@@ -19,6 +19,7 @@ from dlnode._graph._layouts import inverse, pick
 from dlnode._graph._prune import all_ops, pruned, substituted, used_inputs
 from dlnode._graph._state import Entry
 from dlnode._patching import without_collections
+from dlnode._refusals import require
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import Place
@@ -133,6 +134,17 @@ class Trace:
         return 1 + sum(result.value.size for result in self.logged)
 
     @functools.cached_property
+    def lasting_writes(self) -> list[Variable]:
+        """Those of `writes` that are more than a by-product: it reads them too, or they are in place or in a buffer."""
+        buffers = {id(x) for module in self.after.all(torch.nn.Module) for x in module.buffers(recurse=False)}
+
+        def lasts(variable: Variable) -> bool:
+            before, after = variable.tensor_in(self.before), variable.tensor_in(self.after)
+            return variable in self.reads or not variable.is_gradient and (before is after or id(after) in buffers)
+
+        return list(filter(lasts, self.writes))
+
+    @functools.cached_property
     def structure(self) -> str:
         """A hash that is equal for the traces of the same code on other shapes."""
         return _hash([(op.code, op.origin) for op in self.step(frozenset()).function.ops], self.functions)
@@ -159,7 +171,10 @@ class Trace:
             if result.echo is not None:
                 return batch.tensors[result.echo]
             values = (common if result.is_common else own)[start : (start := start + result.value.size)]
-            values = values if traced.is_floating_point() else np.rint(values)
+            if not traced.is_floating_point():
+                values = np.rint(values)
+                is_exact = all(abs(value) < 2**53 for value in values)
+                require(is_exact, "the step returns an integer of more than 53 bits. Return its halves")
             tensor = torch.tensor(values, dtype=torch.float64, device="cpu").to(traced.dtype).view(traced.shape)
             return tensor.item() if result.is_number else tensor
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import collections
 import time
+import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -23,18 +24,19 @@ import torch
 from dlnode._graph import _scalars
 from dlnode._graph._functions import Value
 from dlnode._patching import without_collections
-from dlnode._refusals import TranslationError, require, warn
+from dlnode._refusals import DifferenceWarning, TranslationError, require
 from dlnode._run._pooling import Pooling
 from dlnode.torch import _private
 from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._check import Check
+from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._optimizers import POOLED_BATCHES
-from dlnode.torch._trace._reach import Scheduler, Snapshot, numbers_in
+from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._recording import Recording, Subject
 from dlnode.torch._trace._steps import Phase, Trace, Variable
 from dlnode.torch._trace._variables import Variables
-from dlnode.torch._trace._watch import Moment, Watch, watch_of
+from dlnode.torch._trace._watch import Moment, Watch, schedulers_of, watch_of
 
 _MOST_MISSES = 12  # batches of known forms in a row that each need a trace
 _MOST_TRACES = 256  # that are kept
@@ -50,13 +52,13 @@ class Experience:
     steady: set[str] = field(default_factory=set)  # the digests of those that have followed themselves
     obstacles: set[str] = field(default_factory=set)  # that one call has had, which may have imported a module
     checked: set[str] = field(default_factory=set)  # the origins of operations
-    warnings: set[str] = field(default_factory=set)
+    warned: set[str] = field(default_factory=set)
     has_advised: bool = False  # on the speed of the source
 
     def warn_once(self, text: str) -> None:
-        if text not in self.warnings:
-            self.warnings.add(text)
-            warn(text)
+        if text not in self.warned:
+            self.warned.add(text)
+            warnings.warn_explicit(text, DifferenceWarning, *users_line())
 
 
 @dataclass
@@ -67,6 +69,11 @@ class Taken:
     trace: Trace
     numbers: list[float]  # for Trace.numbers
     moment: Moment  # after its step
+
+    @property
+    def settings(self) -> list[float]:
+        """Those of the numbers that are no part of the batch."""
+        return [x for value, x in zip(self.trace.numbers, self.numbers) if value not in self.trace.batch_numbers]
 
 
 class Tracer:
@@ -108,7 +115,7 @@ class Tracer:
         places = [place for place in self.snapshot.places.values() if id(place.container) in cycled]
         keys = "lr", POOLED_BATCHES
         self.subject.lifted = frozenset(p.path for p in places if p.key in (*keys, *cycled[id(p.container)]))
-        self.schedulers = self.snapshot.all(Scheduler)
+        self.schedulers = schedulers_of(self.snapshot)
 
     @property
     def watch(self) -> Watch:
