@@ -25,6 +25,14 @@ func (g Conv) Together() int {
 	return batchedPixels / pixels
 }
 
+// AtOnce returns how many of the samples a product takes. That is about Together, and leaves no small rest.
+func (g Convs) AtOnce() int {
+	some := g.Together()
+	most := some + some/7
+	products := max(1, (g.N+most-1)/most)
+	return (g.N + products - 1) / products
+}
+
 // batchedPixels is the number of pixels in a batched product: enough to be efficient, and few enough that their windows stay in the L2
 // cache, kBlock steps at a time.
 const batchedPixels = kBlock
@@ -44,11 +52,11 @@ func (g Convs) Forward(s *Scratch, x, w, bias []float32, relu bool, y []float32)
 	if bias != nil {
 		same("Convs.Forward: bias", len(bias), g.F)
 	}
-	some, end := g.Together(), epilogue{bias, relu}
+	some, end := g.AtOnce(), epilogue{bias, relu}
 	g.each(some, func(part Convs, x0, x1, y0, y1 int) {
 		x, y := x[x0:x1], y[y0:y1]
 		b, ok := part.bordered()
-		ok = ok && (some > 1 || end.none()) // another pass over a large image takes longer than its zeros
+		ok = ok && (g.Together() > 1 || end.none()) // another pass over a large image takes longer than its zeros
 		if ok && b.forward(s, x, w, y) {
 			end.apply(y, g.F)
 		} else if part.N == 1 {
@@ -115,13 +123,13 @@ type weightGrad struct {
 }
 
 func (g weightGrad) withoutZeros(s *Scratch, at patch) {
-	if b, _ := g.bordered(); !b.weightGrad(s, g.x, g.dy, g.dw, at, g.Together()) {
+	if b, _ := g.bordered(); !b.weightGrad(s, g.x, g.dy, g.dw, at, g.AtOnce()) {
 		g.withZeros(s, at)
 	}
 }
 
 func (g weightGrad) withZeros(s *Scratch, at patch) {
-	some := min(g.Together(), g.N)
+	some := g.AtOnce()
 	g.each(some, func(part Convs, x0, x1, y0, y1 int) {
 		x, dy, more := g.x[x0:x1], g.dy[y0:y1], g.accumulate || x0 > 0
 		if some == 1 {

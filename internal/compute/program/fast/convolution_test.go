@@ -83,6 +83,7 @@ var directLayers = map[string]testLayer{
 	"depthwise":          {[]int{2, 7, 8, 19}, 19, 19, 3, 2, 1, 1, 1},
 	"depthwise, doubled": {[]int{2, 7, 8, 5}, 10, 5, 3, 1, 1, 1, 1},
 	"small images":       {[]int{3, 3, 3, 96}, 80, 1, 3, 1, 1, 1, 1},
+	"many small images":  {[]int{8, 6, 6, 88}, 88, 1, 3, 1, 1, 1, 1},
 	"3D":                 {[]int{2, 5, 6, 7, 3}, 5, 1, 3, 1, 1, 1, 1},
 	"3D, strided":        {[]int{2, 7, 6, 7, 2}, 5, 1, 3, 2, 1, 0, 1},
 }

@@ -36,7 +36,7 @@ func (g *graph) planes(l layer) view {
 	p.count, p.together = l.Samples*l.Depth.Out, 1
 	p.bands = int(min(max(p.planeCost()/bandCost, 1), kernel.Cost(c.OH)))
 	if l.isFlat() && p.bands == 1 && !p.depthwise {
-		p.together = min(c.Together(), p.count)
+		p.together = kernel.Convs{Conv: c, N: p.count}.AtOnce()
 	}
 	padded := (c.H + 2*(c.KH-1)*c.DH) * (c.W + 2*(c.KW-1)*c.DW)
 	g.needRoom(convBuffers, 4*(p.together*(2*padded*(c.C+32)+2*c.OH*c.OW*c.F)+c.KH*c.KW*c.F))
