@@ -52,7 +52,35 @@ func TransposeStrided[T Word](dst, src []T, rows, cols, dstStride, srcStride int
 		return
 	}
 	to, from := matrixWords(dst, cols, rows, dstStride), matrixWords(src, rows, cols, srcStride)
-	transposeInto(wordsAs[float32](to), wordsAs[float32](from), cols, rows, dstStride, srcStride)
+	// Both matrices are visited in short runs, which the processor's prefetcher misses. So the next patch is prefetched
+	// while the columns of a patch are copied, a cache line at a time.
+	const patch, line, least = 64, 16, 8
+	x, y := wordsAs[float32](from), wordsAs[float32](to)
+	if rows < patch || cols < patch {
+		transposeInto(y, x, cols, rows, dstStride, srcStride)
+		return
+	}
+	for i := 0; i < rows; i += patch {
+		i = min(i, rows-least)
+		for j := 0; j < cols; j += line {
+			j = min(j, cols-least)
+			nextRow, nextCol, part := i, j/patch*patch+patch, j%patch/line*line
+			if nextCol >= cols {
+				nextRow, nextCol = i+patch, 0
+			}
+			prefetchRows(x, (nextRow+part)*srcStride+nextCol, line, patch, srcStride)
+			prefetchRows(y, (nextCol+part)*dstStride+nextRow, line, patch, dstStride)
+			width, height := min(line, cols-j), min(patch, rows-i)
+			transposeInto(y[j*dstStride+i:], x[i*srcStride+j:], width, height, dstStride, srcStride)
+		}
+	}
+}
+
+// prefetchRows prefetches the rows of a matrix that begins at an element of x, as far as they lie within x.
+func prefetchRows(x []float32, first, rows, cols, stride int) {
+	for ; rows > 0 && first+cols <= len(x); rows, first = rows-1, first+stride {
+		PrefetchNow(bytesOf(x[first:][:cols]))
+	}
 }
 
 // matrixWords returns the words of x from the first to the last element of a matrix. It panics if x does not hold them.

@@ -280,6 +280,17 @@ func TestTransposeChangesRowsAndColumns(t *testing.T) {
 	})
 }
 
+func TestLargeTransposesCoverTheEdgesOfTheirPatches(t *testing.T) {
+	each(t, func(t *testing.T) {
+		src := source(21)
+		for _, d := range [][2]int{{64, 64}, {65, 67}, {131, 81}, {72, 200}} {
+			x := src.harsh(d[0] * d[1])
+			transpose := func(y []float32) { TransposeStrided(y, x, d[0], d[1], d[0], d[1]) }
+			expect(t, "TransposeStrided", src.normal(len(x)), transposeOf(x, d[1]), transpose)
+		}
+	})
+}
+
 func TestSumUsesSixteenLanes(t *testing.T) {
 	src := source(6)
 	for n := range 100 {
