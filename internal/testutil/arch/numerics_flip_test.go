@@ -55,6 +55,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/folders", "SplitsAsClasses"},
 	{"internal/engine/task", "AnOutputMustReach", "ClippedTargets"},
 	{"internal/engine/traced", "AnOlderRunKeepsItsWindows", "UnguardedGradients"},
+	{"internal/compute/program/divide", "EachVersionKeepsItsPlans", "StoredActivations"},
 	{"nn", "TheSumsOfSamplesAgree", "ChainedNormalization"},
 	{"job", "RunsOfVersion8", "IncompleteLiterals TaggedFieldsOnly"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},

@@ -90,7 +90,7 @@ func newPlan(f *program.Function, states int, sizes []int, version int) (*Plan, 
 	for i, size := range b.distinct {
 		variants[i] = lowerStep(a, b, size)
 	}
-	s := newSchedule(variants[0])
+	s := newSchedule(variants[0], b.numerics)
 	plan := assemble(variants, s, b)
 	plan.States, plan.BatchTensors, plan.Numerics = states, len(f.Inputs)-states, b.numerics
 	plan.Report = newReport(plan, variants[0], s)

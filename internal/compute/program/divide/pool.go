@@ -58,7 +58,7 @@ func newPooledPlan(f *program.Function, p Pooling, version int) (*Plan, error) {
 		return nil, err
 	}
 
-	s := newSchedule(g)
+	s := newSchedule(g, version)
 	ones := batch{bundle: 1, sizes: slices.Repeat([]int{1}, p.Batches), distinct: []int{1}}
 	plan := assemble([]*lowered{g}, s, ones)
 	for i := range plan.Microbatches {

@@ -18,9 +18,10 @@ type schedule struct {
 	stages []int // of each operation, or none for views and unused operations
 }
 
-func newSchedule(g *lowered) *schedule {
+func newSchedule(g *lowered, version int) *schedule {
 	isLive := g.liveOps()
-	s := &schedule{views: findViews(g, isLive), count: 1, stages: slices.Repeat([]int{none}, len(g.Ops))}
+	s := &schedule{views: findViews(g, isLive, version), count: 1}
+	s.stages = slices.Repeat([]int{none}, len(g.Ops))
 	for _, i := range indicesOf(isLive) {
 		s.count = max(s.count, g.rounds[g.firsts[i]])
 	}

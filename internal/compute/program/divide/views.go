@@ -3,6 +3,7 @@ package divide
 import (
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
@@ -17,9 +18,12 @@ type views struct {
 const (
 	mostViewDepth = 6  // views of views
 	mostViewBytes = 64 // of a constant
+
+	mostNormalizedDepth = 10 // see followsNormalization
 )
 
-func findViews(g *lowered, isLive []bool) views {
+func findViews(g *lowered, isLive []bool, version int) views {
+	repeatsMore := !numerics.StoredActivations.In(version)
 	isStored := make([]bool, len(g.shapes)) // some user reads the value from memory
 	for _, i := range indicesOf(isLive) {
 		if op := &g.Ops[i]; !op.Code.IsElementwise() && op.Code != program.Reduce {
@@ -42,15 +46,35 @@ func findViews(g *lowered, isLive []bool) views {
 			w.isView[i] = len(op.Data) <= mostViewBytes
 		case program.Reshape, program.Broadcast:
 			w.isView[i] = depth < mostViewDepth
+		case program.Reverse: // of a kernel, for the gradient of a convolution's input
+			w.isView[i] = repeatsMore && depth < mostViewDepth
 		case program.Negate, program.Add, program.Subtract, program.Multiply:
 			// This is x - mean, which the backward pass needs besides x.
-			w.isView[i] = depth < mostViewDepth && g.sites[v] == local && !isStored[v] && w.localRoots(g, op.Args) <= 1
+			isFused := g.sites[v] == local && !isStored[v]
+			w.isView[i] = depth < mostViewDepth && isFused && len(w.localRoots(g, op.Args)) <= 1
+		}
+		if repeatsMore && depth < mostNormalizedDepth && w.followsNormalization(g, i) {
+			w.isView[i] = true
 		}
 		if w.isView[i] {
 			w.roots[v], depths[v] = w.rootsOf(op.Args), depth+1
 		}
 	}
 	return w
+}
+
+// followsNormalization reports whether operation i is cheap, and reads only one local value, which is from an earlier
+// round. So it is with a batch normalization, a ReLU after it, and the mask of that ReLU. The backward pass needs the
+// value anyway, and repeating these operations is faster than passing their results through main memory.
+func (w views) followsNormalization(g *lowered, i int) bool {
+	op, v := &g.Ops[i], g.firsts[i]
+	switch op.Code {
+	case program.Add, program.Subtract, program.Multiply, program.Maximum, program.Minimum,
+		program.Less, program.LessEqual, program.Greater, program.GreaterEqual, program.And:
+		roots := w.localRoots(g, op.Args)
+		return len(roots) == 1 && g.rounds[roots[0]] < g.rounds[v] && g.shapes[roots[0]].Len() == g.shapes[v].Len()
+	}
+	return false
 }
 
 // rootsOf returns the distinct values that must be stored so that some values can be used.
@@ -60,12 +84,7 @@ func (w views) rootsOf(values []value) []value {
 	return slices.Compact(roots)
 }
 
-// localRoots counts the local values among the roots of some values.
-func (w views) localRoots(g *lowered, values []value) (count int) {
-	for _, root := range w.rootsOf(values) {
-		if g.sites[root] == local {
-			count++
-		}
-	}
-	return count
+// localRoots returns the local values among the roots of some values.
+func (w views) localRoots(g *lowered, values []value) []value {
+	return slices.DeleteFunc(w.rootsOf(values), func(root value) bool { return g.sites[root] != local })
 }
