@@ -34,12 +34,12 @@ def _lstm(states: Arrays, of_input: Array, of_hidden: Array) -> tuple[Arrays, Ar
     sums = _gates(of_input + of_hidden, 4)
     i, f, g, o = map(apply, ("logistic", "logistic", "tanh", "logistic"), sums)
     cell = f * states[1] + i * g
-    squashed = apply("tanh", cell)
-    return [o * squashed, cell], [i, f, g, o, states[1], squashed]
+    return [o * apply("tanh", cell), cell], [i, f, g, o, states[1]]
 
 
 def _lstm_backward(gradients: Arrays, hidden: Array, saved: Arrays) -> tuple[Array, Array, list[Array | None]]:
-    i, f, g, o, cell, squashed = saved
+    i, f, g, o, cell = saved
+    squashed = apply("tanh", f * cell + i * g)  # which is faster than storing and loading it
     of_cell = gradients[1] + gradients[0] * o * (1 - squashed * squashed)
     of_gates = [of_cell * g * i * (1 - i), of_cell * cell * f * (1 - f), of_cell * i * (1 - g * g)]
     of_sums = concatenate([*of_gates, gradients[0] * squashed * o * (1 - o)], 1)
@@ -87,9 +87,11 @@ class Layer:
         self.cell, self.x, self.weights, self.is_reversed = CELLS[kind], x, weights, is_reversed
         self.has_two_sums = kind == "gru"  # otherwise only their total matters
         sums, fixed = x.dot(weights[0], 2, 1), [weights[1].transpose([1, 0])]
-        if weights[2:]:
-            sums += weights[2] if self.has_two_sums else weights[2] + weights[3]
-            fixed += weights[3:] if self.has_two_sums else []
+        if weights[2:] and self.has_two_sums:
+            sums += weights[2]
+            fixed += weights[3:]
+        elif weights[2:]:
+            fixed.append(weights[2] + weights[3])  # the loop adds it while the sums are in the cache
         last, (y, self.hidden, *self.saved) = scan(self._step, states, [sums], fixed, is_reversed)
         self.results = [y, *last]
 
