@@ -38484,7 +38484,7 @@ DATA randomBlocksAVX2<>+24(SB)/8, $0x0000000000000003
 GLOBL randomBlocksAVX2<>(SB), RODATA|NOPTR, $32
 
 // func chainVec256(links *Link, count int, lo int, hi int)
-// Requires: AVX, AVX2
+// Requires: AVX, AVX2, MMX+
 TEXT ·chainVec256(SB), $0-32
 	MOVQ   links+0(FP), AX
 	MOVQ   count+8(FP), CX
@@ -38545,6 +38545,10 @@ of12link:
 	JEQ     of12vector10
 	CMPQ    R8, $0x0b
 	JEQ     of12vector11
+	CMPQ    R8, $0x0c
+	JEQ     of12vector12
+	CMPQ    R8, $0x0d
+	JEQ     of12vector13
 
 of12vector0:
 	VMULPS (R9), Y0, Y0
@@ -38647,6 +38651,15 @@ of12vector3numbers:
 	JMP     of12link
 
 of12vector4:
+	PREFETCHT0 (R9)
+	PREFETCHT0 64(R9)
+	PREFETCHT0 128(R9)
+	PREFETCHT0 192(R9)
+	PREFETCHT0 256(R9)
+	PREFETCHT0 320(R9)
+	JMP        of12link
+
+of12vector5:
 	VSUBPS (R9), Y0, Y0
 	VSUBPS 32(R9), Y1, Y1
 	VSUBPS 64(R9), Y2, Y2
@@ -38661,7 +38674,7 @@ of12vector4:
 	VSUBPS 352(R9), Y11, Y11
 	JMP    of12link
 
-of12vector5:
+of12vector6:
 	VMOVUPS (R9), Y12
 	VSUBPS  Y0, Y12, Y0
 	VMOVUPS 32(R9), Y12
@@ -38688,7 +38701,7 @@ of12vector5:
 	VSUBPS  Y11, Y12, Y11
 	JMP     of12link
 
-of12vector6:
+of12vector7:
 	VMULPS Y0, Y0, Y0
 	VMULPS Y1, Y1, Y1
 	VMULPS Y2, Y2, Y2
@@ -38703,7 +38716,7 @@ of12vector6:
 	VMULPS Y11, Y11, Y11
 	JMP    of12link
 
-of12vector7:
+of12vector8:
 	VXORPS    Y12, Y12, Y12
 	VPMOVZXBD (DI)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
@@ -38743,7 +38756,7 @@ of12vector7:
 	VANDNPS   Y11, Y12, Y11
 	JMP       of12link
 
-of12vector8:
+of12vector9:
 	VMOVUPS (R9), Y12
 	VCMPPS  $0x03, Y12, Y0, Y13
 	VMAXPS  Y0, Y12, Y12
@@ -38818,7 +38831,58 @@ of12vector8:
 	VORPS   Y13, Y11, Y11
 	JMP     of12link
 
-of12vector9:
+of12vector10:
+	VMOVUPS (R9), Y12
+	VMINPS  Y0, Y12, Y12
+	VMINPS  (R9), Y0, Y0
+	VORPS   Y12, Y0, Y0
+	VMOVUPS 32(R9), Y12
+	VMINPS  Y1, Y12, Y12
+	VMINPS  32(R9), Y1, Y1
+	VORPS   Y12, Y1, Y1
+	VMOVUPS 64(R9), Y12
+	VMINPS  Y2, Y12, Y12
+	VMINPS  64(R9), Y2, Y2
+	VORPS   Y12, Y2, Y2
+	VMOVUPS 96(R9), Y12
+	VMINPS  Y3, Y12, Y12
+	VMINPS  96(R9), Y3, Y3
+	VORPS   Y12, Y3, Y3
+	VMOVUPS 128(R9), Y12
+	VMINPS  Y4, Y12, Y12
+	VMINPS  128(R9), Y4, Y4
+	VORPS   Y12, Y4, Y4
+	VMOVUPS 160(R9), Y12
+	VMINPS  Y5, Y12, Y12
+	VMINPS  160(R9), Y5, Y5
+	VORPS   Y12, Y5, Y5
+	VMOVUPS 192(R9), Y12
+	VMINPS  Y6, Y12, Y12
+	VMINPS  192(R9), Y6, Y6
+	VORPS   Y12, Y6, Y6
+	VMOVUPS 224(R9), Y12
+	VMINPS  Y7, Y12, Y12
+	VMINPS  224(R9), Y7, Y7
+	VORPS   Y12, Y7, Y7
+	VMOVUPS 256(R9), Y12
+	VMINPS  Y8, Y12, Y12
+	VMINPS  256(R9), Y8, Y8
+	VORPS   Y12, Y8, Y8
+	VMOVUPS 288(R9), Y12
+	VMINPS  Y9, Y12, Y12
+	VMINPS  288(R9), Y9, Y9
+	VORPS   Y12, Y9, Y9
+	VMOVUPS 320(R9), Y12
+	VMINPS  Y10, Y12, Y12
+	VMINPS  320(R9), Y10, Y10
+	VORPS   Y12, Y10, Y10
+	VMOVUPS 352(R9), Y12
+	VMINPS  Y11, Y12, Y12
+	VMINPS  352(R9), Y11, Y11
+	VORPS   Y12, Y11, Y11
+	JMP     of12link
+
+of12vector11:
 	VDIVPS (R9), Y0, Y0
 	VDIVPS 32(R9), Y1, Y1
 	VDIVPS 64(R9), Y2, Y2
@@ -38833,7 +38897,7 @@ of12vector9:
 	VDIVPS 352(R9), Y11, Y11
 	JMP    of12link
 
-of12vector10:
+of12vector12:
 	VMOVUPS (R9), Y12
 	VDIVPS  Y0, Y12, Y0
 	VMOVUPS 32(R9), Y12
@@ -38860,7 +38924,7 @@ of12vector10:
 	VDIVPS  Y11, Y12, Y11
 	JMP     of12link
 
-of12vector11:
+of12vector13:
 	VSQRTPS Y0, Y0
 	VSQRTPS Y1, Y1
 	VSQRTPS Y2, Y2
@@ -38883,16 +38947,18 @@ of12scalar:
 	JEQ          of12scalar1
 	CMPQ         R8, $0x02
 	JEQ          of12scalar2
-	CMPQ         R8, $0x04
-	JEQ          of12scalar4
 	CMPQ         R8, $0x05
 	JEQ          of12scalar5
-	CMPQ         R8, $0x08
-	JEQ          of12scalar8
+	CMPQ         R8, $0x06
+	JEQ          of12scalar6
 	CMPQ         R8, $0x09
 	JEQ          of12scalar9
 	CMPQ         R8, $0x0a
 	JEQ          of12scalar10
+	CMPQ         R8, $0x0b
+	JEQ          of12scalar11
+	CMPQ         R8, $0x0c
+	JEQ          of12scalar12
 
 of12scalar0:
 	VMULPS Y12, Y0, Y0
@@ -38939,7 +39005,7 @@ of12scalar2:
 	VMOVUPS Y12, Y11
 	JMP     of12link
 
-of12scalar4:
+of12scalar5:
 	VSUBPS Y12, Y0, Y0
 	VSUBPS Y12, Y1, Y1
 	VSUBPS Y12, Y2, Y2
@@ -38954,7 +39020,7 @@ of12scalar4:
 	VSUBPS Y12, Y11, Y11
 	JMP    of12link
 
-of12scalar5:
+of12scalar6:
 	VMOVUPS Y12, Y13
 	VSUBPS  Y0, Y13, Y0
 	VMOVUPS Y12, Y13
@@ -38981,7 +39047,7 @@ of12scalar5:
 	VSUBPS  Y11, Y12, Y11
 	JMP     of12link
 
-of12scalar8:
+of12scalar9:
 	VMOVUPS Y12, Y13
 	VCMPPS  $0x03, Y13, Y0, Y14
 	VMAXPS  Y0, Y13, Y13
@@ -39056,7 +39122,58 @@ of12scalar8:
 	VORPS   Y14, Y11, Y11
 	JMP     of12link
 
-of12scalar9:
+of12scalar10:
+	VMOVUPS Y12, Y13
+	VMINPS  Y0, Y13, Y13
+	VMINPS  Y12, Y0, Y0
+	VORPS   Y13, Y0, Y0
+	VMOVUPS Y12, Y13
+	VMINPS  Y1, Y13, Y13
+	VMINPS  Y12, Y1, Y1
+	VORPS   Y13, Y1, Y1
+	VMOVUPS Y12, Y13
+	VMINPS  Y2, Y13, Y13
+	VMINPS  Y12, Y2, Y2
+	VORPS   Y13, Y2, Y2
+	VMOVUPS Y12, Y13
+	VMINPS  Y3, Y13, Y13
+	VMINPS  Y12, Y3, Y3
+	VORPS   Y13, Y3, Y3
+	VMOVUPS Y12, Y13
+	VMINPS  Y4, Y13, Y13
+	VMINPS  Y12, Y4, Y4
+	VORPS   Y13, Y4, Y4
+	VMOVUPS Y12, Y13
+	VMINPS  Y5, Y13, Y13
+	VMINPS  Y12, Y5, Y5
+	VORPS   Y13, Y5, Y5
+	VMOVUPS Y12, Y13
+	VMINPS  Y6, Y13, Y13
+	VMINPS  Y12, Y6, Y6
+	VORPS   Y13, Y6, Y6
+	VMOVUPS Y12, Y13
+	VMINPS  Y7, Y13, Y13
+	VMINPS  Y12, Y7, Y7
+	VORPS   Y13, Y7, Y7
+	VMOVUPS Y12, Y13
+	VMINPS  Y8, Y13, Y13
+	VMINPS  Y12, Y8, Y8
+	VORPS   Y13, Y8, Y8
+	VMOVUPS Y12, Y13
+	VMINPS  Y9, Y13, Y13
+	VMINPS  Y12, Y9, Y9
+	VORPS   Y13, Y9, Y9
+	VMOVUPS Y12, Y13
+	VMINPS  Y10, Y13, Y13
+	VMINPS  Y12, Y10, Y10
+	VORPS   Y13, Y10, Y10
+	VMOVUPS Y12, Y13
+	VMINPS  Y11, Y13, Y13
+	VMINPS  Y12, Y11, Y11
+	VORPS   Y13, Y11, Y11
+	JMP     of12link
+
+of12scalar11:
 	VDIVPS Y12, Y0, Y0
 	VDIVPS Y12, Y1, Y1
 	VDIVPS Y12, Y2, Y2
@@ -39071,7 +39188,7 @@ of12scalar9:
 	VDIVPS Y12, Y11, Y11
 	JMP    of12link
 
-of12scalar10:
+of12scalar12:
 	VMOVUPS Y12, Y13
 	VDIVPS  Y0, Y13, Y0
 	VMOVUPS Y12, Y13
@@ -39147,6 +39264,10 @@ of4link:
 	JEQ     of4vector10
 	CMPQ    R8, $0x0b
 	JEQ     of4vector11
+	CMPQ    R8, $0x0c
+	JEQ     of4vector12
+	CMPQ    R8, $0x0d
+	JEQ     of4vector13
 
 of4vector0:
 	VMULPS (R9), Y0, Y0
@@ -39193,13 +39314,18 @@ of4vector3numbers:
 	JMP     of4link
 
 of4vector4:
+	PREFETCHT0 (R9)
+	PREFETCHT0 64(R9)
+	JMP        of4link
+
+of4vector5:
 	VSUBPS (R9), Y0, Y0
 	VSUBPS 32(R9), Y1, Y1
 	VSUBPS 64(R9), Y2, Y2
 	VSUBPS 96(R9), Y3, Y3
 	JMP    of4link
 
-of4vector5:
+of4vector6:
 	VMOVUPS (R9), Y4
 	VSUBPS  Y0, Y4, Y0
 	VMOVUPS 32(R9), Y4
@@ -39210,14 +39336,14 @@ of4vector5:
 	VSUBPS  Y3, Y4, Y3
 	JMP     of4link
 
-of4vector6:
+of4vector7:
 	VMULPS Y0, Y0, Y0
 	VMULPS Y1, Y1, Y1
 	VMULPS Y2, Y2, Y2
 	VMULPS Y3, Y3, Y3
 	JMP    of4link
 
-of4vector7:
+of4vector8:
 	VXORPS    Y4, Y4, Y4
 	VPMOVZXBD (DI)(DX*1), Y5
 	VPCMPEQD  Y4, Y5, Y5
@@ -39233,7 +39359,7 @@ of4vector7:
 	VANDNPS   Y3, Y4, Y3
 	JMP       of4link
 
-of4vector8:
+of4vector9:
 	VMOVUPS (R9), Y4
 	VCMPPS  $0x03, Y4, Y0, Y5
 	VMAXPS  Y0, Y4, Y4
@@ -39260,14 +39386,33 @@ of4vector8:
 	VORPS   Y5, Y3, Y3
 	JMP     of4link
 
-of4vector9:
+of4vector10:
+	VMOVUPS (R9), Y4
+	VMINPS  Y0, Y4, Y4
+	VMINPS  (R9), Y0, Y0
+	VORPS   Y4, Y0, Y0
+	VMOVUPS 32(R9), Y4
+	VMINPS  Y1, Y4, Y4
+	VMINPS  32(R9), Y1, Y1
+	VORPS   Y4, Y1, Y1
+	VMOVUPS 64(R9), Y4
+	VMINPS  Y2, Y4, Y4
+	VMINPS  64(R9), Y2, Y2
+	VORPS   Y4, Y2, Y2
+	VMOVUPS 96(R9), Y4
+	VMINPS  Y3, Y4, Y4
+	VMINPS  96(R9), Y3, Y3
+	VORPS   Y4, Y3, Y3
+	JMP     of4link
+
+of4vector11:
 	VDIVPS (R9), Y0, Y0
 	VDIVPS 32(R9), Y1, Y1
 	VDIVPS 64(R9), Y2, Y2
 	VDIVPS 96(R9), Y3, Y3
 	JMP    of4link
 
-of4vector10:
+of4vector12:
 	VMOVUPS (R9), Y4
 	VDIVPS  Y0, Y4, Y0
 	VMOVUPS 32(R9), Y4
@@ -39278,7 +39423,7 @@ of4vector10:
 	VDIVPS  Y3, Y4, Y3
 	JMP     of4link
 
-of4vector11:
+of4vector13:
 	VSQRTPS Y0, Y0
 	VSQRTPS Y1, Y1
 	VSQRTPS Y2, Y2
@@ -39293,16 +39438,18 @@ of4scalar:
 	JEQ          of4scalar1
 	CMPQ         R8, $0x02
 	JEQ          of4scalar2
-	CMPQ         R8, $0x04
-	JEQ          of4scalar4
 	CMPQ         R8, $0x05
 	JEQ          of4scalar5
-	CMPQ         R8, $0x08
-	JEQ          of4scalar8
+	CMPQ         R8, $0x06
+	JEQ          of4scalar6
 	CMPQ         R8, $0x09
 	JEQ          of4scalar9
 	CMPQ         R8, $0x0a
 	JEQ          of4scalar10
+	CMPQ         R8, $0x0b
+	JEQ          of4scalar11
+	CMPQ         R8, $0x0c
+	JEQ          of4scalar12
 
 of4scalar0:
 	VMULPS Y4, Y0, Y0
@@ -39325,14 +39472,14 @@ of4scalar2:
 	VMOVUPS Y4, Y3
 	JMP     of4link
 
-of4scalar4:
+of4scalar5:
 	VSUBPS Y4, Y0, Y0
 	VSUBPS Y4, Y1, Y1
 	VSUBPS Y4, Y2, Y2
 	VSUBPS Y4, Y3, Y3
 	JMP    of4link
 
-of4scalar5:
+of4scalar6:
 	VMOVUPS Y4, Y5
 	VSUBPS  Y0, Y5, Y0
 	VMOVUPS Y4, Y5
@@ -39343,7 +39490,7 @@ of4scalar5:
 	VSUBPS  Y3, Y4, Y3
 	JMP     of4link
 
-of4scalar8:
+of4scalar9:
 	VMOVUPS Y4, Y5
 	VCMPPS  $0x03, Y5, Y0, Y6
 	VMAXPS  Y0, Y5, Y5
@@ -39370,14 +39517,33 @@ of4scalar8:
 	VORPS   Y6, Y3, Y3
 	JMP     of4link
 
-of4scalar9:
+of4scalar10:
+	VMOVUPS Y4, Y5
+	VMINPS  Y0, Y5, Y5
+	VMINPS  Y4, Y0, Y0
+	VORPS   Y5, Y0, Y0
+	VMOVUPS Y4, Y5
+	VMINPS  Y1, Y5, Y5
+	VMINPS  Y4, Y1, Y1
+	VORPS   Y5, Y1, Y1
+	VMOVUPS Y4, Y5
+	VMINPS  Y2, Y5, Y5
+	VMINPS  Y4, Y2, Y2
+	VORPS   Y5, Y2, Y2
+	VMOVUPS Y4, Y5
+	VMINPS  Y3, Y5, Y5
+	VMINPS  Y4, Y3, Y3
+	VORPS   Y5, Y3, Y3
+	JMP     of4link
+
+of4scalar11:
 	VDIVPS Y4, Y0, Y0
 	VDIVPS Y4, Y1, Y1
 	VDIVPS Y4, Y2, Y2
 	VDIVPS Y4, Y3, Y3
 	JMP    of4link
 
-of4scalar10:
+of4scalar12:
 	VMOVUPS Y4, Y5
 	VDIVPS  Y0, Y5, Y0
 	VMOVUPS Y4, Y5
@@ -39434,6 +39600,10 @@ of1link:
 	JEQ     of1vector10
 	CMPQ    R8, $0x0b
 	JEQ     of1vector11
+	CMPQ    R8, $0x0c
+	JEQ     of1vector12
+	CMPQ    R8, $0x0d
+	JEQ     of1vector13
 
 of1vector0:
 	VMULPS (R9), Y0, Y0
@@ -39460,26 +39630,30 @@ of1vector3numbers:
 	JMP     of1link
 
 of1vector4:
+	PREFETCHT0 (R9)
+	JMP        of1link
+
+of1vector5:
 	VSUBPS (R9), Y0, Y0
 	JMP    of1link
 
-of1vector5:
+of1vector6:
 	VMOVUPS (R9), Y1
 	VSUBPS  Y0, Y1, Y0
 	JMP     of1link
 
-of1vector6:
+of1vector7:
 	VMULPS Y0, Y0, Y0
 	JMP    of1link
 
-of1vector7:
+of1vector8:
 	VXORPS    Y1, Y1, Y1
 	VPMOVZXBD (DI)(DX*1), Y2
 	VPCMPEQD  Y1, Y2, Y1
 	VANDNPS   Y0, Y1, Y0
 	JMP       of1link
 
-of1vector8:
+of1vector9:
 	VMOVUPS (R9), Y1
 	VCMPPS  $0x03, Y1, Y0, Y2
 	VMAXPS  Y0, Y1, Y1
@@ -39488,16 +39662,23 @@ of1vector8:
 	VORPS   Y2, Y0, Y0
 	JMP     of1link
 
-of1vector9:
+of1vector10:
+	VMOVUPS (R9), Y1
+	VMINPS  Y0, Y1, Y1
+	VMINPS  (R9), Y0, Y0
+	VORPS   Y1, Y0, Y0
+	JMP     of1link
+
+of1vector11:
 	VDIVPS (R9), Y0, Y0
 	JMP    of1link
 
-of1vector10:
+of1vector12:
 	VMOVUPS (R9), Y1
 	VDIVPS  Y0, Y1, Y0
 	JMP     of1link
 
-of1vector11:
+of1vector13:
 	VSQRTPS Y0, Y0
 	JMP     of1link
 
@@ -39509,16 +39690,18 @@ of1scalar:
 	JEQ          of1scalar1
 	CMPQ         R8, $0x02
 	JEQ          of1scalar2
-	CMPQ         R8, $0x04
-	JEQ          of1scalar4
 	CMPQ         R8, $0x05
 	JEQ          of1scalar5
-	CMPQ         R8, $0x08
-	JEQ          of1scalar8
+	CMPQ         R8, $0x06
+	JEQ          of1scalar6
 	CMPQ         R8, $0x09
 	JEQ          of1scalar9
 	CMPQ         R8, $0x0a
 	JEQ          of1scalar10
+	CMPQ         R8, $0x0b
+	JEQ          of1scalar11
+	CMPQ         R8, $0x0c
+	JEQ          of1scalar12
 
 of1scalar0:
 	VMULPS Y1, Y0, Y0
@@ -39532,16 +39715,16 @@ of1scalar2:
 	VMOVUPS Y1, Y0
 	JMP     of1link
 
-of1scalar4:
+of1scalar5:
 	VSUBPS Y1, Y0, Y0
 	JMP    of1link
 
-of1scalar5:
+of1scalar6:
 	VMOVUPS Y1, Y1
 	VSUBPS  Y0, Y1, Y0
 	JMP     of1link
 
-of1scalar8:
+of1scalar9:
 	VMOVUPS Y1, Y2
 	VCMPPS  $0x03, Y2, Y0, Y3
 	VMAXPS  Y0, Y2, Y2
@@ -39550,11 +39733,18 @@ of1scalar8:
 	VORPS   Y3, Y0, Y0
 	JMP     of1link
 
-of1scalar9:
+of1scalar10:
+	VMOVUPS Y1, Y2
+	VMINPS  Y0, Y2, Y2
+	VMINPS  Y1, Y0, Y0
+	VORPS   Y2, Y0, Y0
+	JMP     of1link
+
+of1scalar11:
 	VDIVPS Y1, Y0, Y0
 	JMP    of1link
 
-of1scalar10:
+of1scalar12:
 	VMOVUPS Y1, Y1
 	VDIVPS  Y0, Y1, Y0
 	JMP     of1link

@@ -49254,7 +49254,7 @@ DATA randomBlocksAVX512<>+56(SB)/8, $0x0000000000000007
 GLOBL randomBlocksAVX512<>(SB), RODATA|NOPTR, $64
 
 // func chainAVX512(links *Link, count int, lo int, hi int)
-// Requires: AVX, AVX512DQ, AVX512F
+// Requires: AVX, AVX512DQ, AVX512F, MMX+
 TEXT ·chainAVX512(SB), $0-32
 	MOVQ   links+0(FP), AX
 	MOVQ   count+8(FP), CX
@@ -49315,6 +49315,10 @@ of12link:
 	JEQ     of12vector10
 	CMPQ    R8, $0x0b
 	JEQ     of12vector11
+	CMPQ    R8, $0x0c
+	JEQ     of12vector12
+	CMPQ    R8, $0x0d
+	JEQ     of12vector13
 
 of12vector0:
 	VMULPS (R9), Z0, Z0
@@ -49417,6 +49421,21 @@ of12vector3numbers:
 	JMP     of12link
 
 of12vector4:
+	PREFETCHT0 (R9)
+	PREFETCHT0 64(R9)
+	PREFETCHT0 128(R9)
+	PREFETCHT0 192(R9)
+	PREFETCHT0 256(R9)
+	PREFETCHT0 320(R9)
+	PREFETCHT0 384(R9)
+	PREFETCHT0 448(R9)
+	PREFETCHT0 512(R9)
+	PREFETCHT0 576(R9)
+	PREFETCHT0 640(R9)
+	PREFETCHT0 704(R9)
+	JMP        of12link
+
+of12vector5:
 	VSUBPS (R9), Z0, Z0
 	VSUBPS 64(R9), Z1, Z1
 	VSUBPS 128(R9), Z2, Z2
@@ -49431,7 +49450,7 @@ of12vector4:
 	VSUBPS 704(R9), Z11, Z11
 	JMP    of12link
 
-of12vector5:
+of12vector6:
 	VMOVUPS (R9), Z12
 	VSUBPS  Z0, Z12, Z0
 	VMOVUPS 64(R9), Z12
@@ -49458,7 +49477,7 @@ of12vector5:
 	VSUBPS  Z11, Z12, Z11
 	JMP     of12link
 
-of12vector6:
+of12vector7:
 	VMULPS Z0, Z0, Z0
 	VMULPS Z1, Z1, Z1
 	VMULPS Z2, Z2, Z2
@@ -49473,7 +49492,7 @@ of12vector6:
 	VMULPS Z11, Z11, Z11
 	JMP    of12link
 
-of12vector7:
+of12vector8:
 	VXORPS    Z12, Z12, Z12
 	VPMOVZXBD (DI)(DX*1), Z13
 	VPCMPEQD  Z12, Z13, K1
@@ -49525,7 +49544,7 @@ of12vector7:
 	VANDNPS   Z11, Z12, Z11
 	JMP       of12link
 
-of12vector8:
+of12vector9:
 	VMOVUPS  (R9), Z12
 	VCMPPS   $0x03, Z12, Z0, K1
 	VPMOVM2D K1, Z13
@@ -49612,7 +49631,58 @@ of12vector8:
 	VORPS    Z13, Z11, Z11
 	JMP      of12link
 
-of12vector9:
+of12vector10:
+	VMOVUPS (R9), Z12
+	VMINPS  Z0, Z12, Z12
+	VMINPS  (R9), Z0, Z0
+	VORPS   Z12, Z0, Z0
+	VMOVUPS 64(R9), Z12
+	VMINPS  Z1, Z12, Z12
+	VMINPS  64(R9), Z1, Z1
+	VORPS   Z12, Z1, Z1
+	VMOVUPS 128(R9), Z12
+	VMINPS  Z2, Z12, Z12
+	VMINPS  128(R9), Z2, Z2
+	VORPS   Z12, Z2, Z2
+	VMOVUPS 192(R9), Z12
+	VMINPS  Z3, Z12, Z12
+	VMINPS  192(R9), Z3, Z3
+	VORPS   Z12, Z3, Z3
+	VMOVUPS 256(R9), Z12
+	VMINPS  Z4, Z12, Z12
+	VMINPS  256(R9), Z4, Z4
+	VORPS   Z12, Z4, Z4
+	VMOVUPS 320(R9), Z12
+	VMINPS  Z5, Z12, Z12
+	VMINPS  320(R9), Z5, Z5
+	VORPS   Z12, Z5, Z5
+	VMOVUPS 384(R9), Z12
+	VMINPS  Z6, Z12, Z12
+	VMINPS  384(R9), Z6, Z6
+	VORPS   Z12, Z6, Z6
+	VMOVUPS 448(R9), Z12
+	VMINPS  Z7, Z12, Z12
+	VMINPS  448(R9), Z7, Z7
+	VORPS   Z12, Z7, Z7
+	VMOVUPS 512(R9), Z12
+	VMINPS  Z8, Z12, Z12
+	VMINPS  512(R9), Z8, Z8
+	VORPS   Z12, Z8, Z8
+	VMOVUPS 576(R9), Z12
+	VMINPS  Z9, Z12, Z12
+	VMINPS  576(R9), Z9, Z9
+	VORPS   Z12, Z9, Z9
+	VMOVUPS 640(R9), Z12
+	VMINPS  Z10, Z12, Z12
+	VMINPS  640(R9), Z10, Z10
+	VORPS   Z12, Z10, Z10
+	VMOVUPS 704(R9), Z12
+	VMINPS  Z11, Z12, Z12
+	VMINPS  704(R9), Z11, Z11
+	VORPS   Z12, Z11, Z11
+	JMP     of12link
+
+of12vector11:
 	VDIVPS (R9), Z0, Z0
 	VDIVPS 64(R9), Z1, Z1
 	VDIVPS 128(R9), Z2, Z2
@@ -49627,7 +49697,7 @@ of12vector9:
 	VDIVPS 704(R9), Z11, Z11
 	JMP    of12link
 
-of12vector10:
+of12vector12:
 	VMOVUPS (R9), Z12
 	VDIVPS  Z0, Z12, Z0
 	VMOVUPS 64(R9), Z12
@@ -49654,7 +49724,7 @@ of12vector10:
 	VDIVPS  Z11, Z12, Z11
 	JMP     of12link
 
-of12vector11:
+of12vector13:
 	VSQRTPS Z0, Z0
 	VSQRTPS Z1, Z1
 	VSQRTPS Z2, Z2
@@ -49677,16 +49747,18 @@ of12scalar:
 	JEQ          of12scalar1
 	CMPQ         R8, $0x02
 	JEQ          of12scalar2
-	CMPQ         R8, $0x04
-	JEQ          of12scalar4
 	CMPQ         R8, $0x05
 	JEQ          of12scalar5
-	CMPQ         R8, $0x08
-	JEQ          of12scalar8
+	CMPQ         R8, $0x06
+	JEQ          of12scalar6
 	CMPQ         R8, $0x09
 	JEQ          of12scalar9
 	CMPQ         R8, $0x0a
 	JEQ          of12scalar10
+	CMPQ         R8, $0x0b
+	JEQ          of12scalar11
+	CMPQ         R8, $0x0c
+	JEQ          of12scalar12
 
 of12scalar0:
 	VMULPS Z12, Z0, Z0
@@ -49733,7 +49805,7 @@ of12scalar2:
 	VMOVUPS Z12, Z11
 	JMP     of12link
 
-of12scalar4:
+of12scalar5:
 	VSUBPS Z12, Z0, Z0
 	VSUBPS Z12, Z1, Z1
 	VSUBPS Z12, Z2, Z2
@@ -49748,7 +49820,7 @@ of12scalar4:
 	VSUBPS Z12, Z11, Z11
 	JMP    of12link
 
-of12scalar5:
+of12scalar6:
 	VMOVUPS Z12, Z13
 	VSUBPS  Z0, Z13, Z0
 	VMOVUPS Z12, Z13
@@ -49775,7 +49847,7 @@ of12scalar5:
 	VSUBPS  Z11, Z12, Z11
 	JMP     of12link
 
-of12scalar8:
+of12scalar9:
 	VMOVUPS  Z12, Z13
 	VCMPPS   $0x03, Z13, Z0, K1
 	VPMOVM2D K1, Z14
@@ -49862,7 +49934,58 @@ of12scalar8:
 	VORPS    Z14, Z11, Z11
 	JMP      of12link
 
-of12scalar9:
+of12scalar10:
+	VMOVUPS Z12, Z13
+	VMINPS  Z0, Z13, Z13
+	VMINPS  Z12, Z0, Z0
+	VORPS   Z13, Z0, Z0
+	VMOVUPS Z12, Z13
+	VMINPS  Z1, Z13, Z13
+	VMINPS  Z12, Z1, Z1
+	VORPS   Z13, Z1, Z1
+	VMOVUPS Z12, Z13
+	VMINPS  Z2, Z13, Z13
+	VMINPS  Z12, Z2, Z2
+	VORPS   Z13, Z2, Z2
+	VMOVUPS Z12, Z13
+	VMINPS  Z3, Z13, Z13
+	VMINPS  Z12, Z3, Z3
+	VORPS   Z13, Z3, Z3
+	VMOVUPS Z12, Z13
+	VMINPS  Z4, Z13, Z13
+	VMINPS  Z12, Z4, Z4
+	VORPS   Z13, Z4, Z4
+	VMOVUPS Z12, Z13
+	VMINPS  Z5, Z13, Z13
+	VMINPS  Z12, Z5, Z5
+	VORPS   Z13, Z5, Z5
+	VMOVUPS Z12, Z13
+	VMINPS  Z6, Z13, Z13
+	VMINPS  Z12, Z6, Z6
+	VORPS   Z13, Z6, Z6
+	VMOVUPS Z12, Z13
+	VMINPS  Z7, Z13, Z13
+	VMINPS  Z12, Z7, Z7
+	VORPS   Z13, Z7, Z7
+	VMOVUPS Z12, Z13
+	VMINPS  Z8, Z13, Z13
+	VMINPS  Z12, Z8, Z8
+	VORPS   Z13, Z8, Z8
+	VMOVUPS Z12, Z13
+	VMINPS  Z9, Z13, Z13
+	VMINPS  Z12, Z9, Z9
+	VORPS   Z13, Z9, Z9
+	VMOVUPS Z12, Z13
+	VMINPS  Z10, Z13, Z13
+	VMINPS  Z12, Z10, Z10
+	VORPS   Z13, Z10, Z10
+	VMOVUPS Z12, Z13
+	VMINPS  Z11, Z13, Z13
+	VMINPS  Z12, Z11, Z11
+	VORPS   Z13, Z11, Z11
+	JMP     of12link
+
+of12scalar11:
 	VDIVPS Z12, Z0, Z0
 	VDIVPS Z12, Z1, Z1
 	VDIVPS Z12, Z2, Z2
@@ -49877,7 +50000,7 @@ of12scalar9:
 	VDIVPS Z12, Z11, Z11
 	JMP    of12link
 
-of12scalar10:
+of12scalar12:
 	VMOVUPS Z12, Z13
 	VDIVPS  Z0, Z13, Z0
 	VMOVUPS Z12, Z13
@@ -49953,6 +50076,10 @@ of4link:
 	JEQ     of4vector10
 	CMPQ    R8, $0x0b
 	JEQ     of4vector11
+	CMPQ    R8, $0x0c
+	JEQ     of4vector12
+	CMPQ    R8, $0x0d
+	JEQ     of4vector13
 
 of4vector0:
 	VMULPS (R9), Z0, Z0
@@ -49999,13 +50126,20 @@ of4vector3numbers:
 	JMP     of4link
 
 of4vector4:
+	PREFETCHT0 (R9)
+	PREFETCHT0 64(R9)
+	PREFETCHT0 128(R9)
+	PREFETCHT0 192(R9)
+	JMP        of4link
+
+of4vector5:
 	VSUBPS (R9), Z0, Z0
 	VSUBPS 64(R9), Z1, Z1
 	VSUBPS 128(R9), Z2, Z2
 	VSUBPS 192(R9), Z3, Z3
 	JMP    of4link
 
-of4vector5:
+of4vector6:
 	VMOVUPS (R9), Z4
 	VSUBPS  Z0, Z4, Z0
 	VMOVUPS 64(R9), Z4
@@ -50016,14 +50150,14 @@ of4vector5:
 	VSUBPS  Z3, Z4, Z3
 	JMP     of4link
 
-of4vector6:
+of4vector7:
 	VMULPS Z0, Z0, Z0
 	VMULPS Z1, Z1, Z1
 	VMULPS Z2, Z2, Z2
 	VMULPS Z3, Z3, Z3
 	JMP    of4link
 
-of4vector7:
+of4vector8:
 	VXORPS    Z4, Z4, Z4
 	VPMOVZXBD (DI)(DX*1), Z5
 	VPCMPEQD  Z4, Z5, K1
@@ -50043,7 +50177,7 @@ of4vector7:
 	VANDNPS   Z3, Z4, Z3
 	JMP       of4link
 
-of4vector8:
+of4vector9:
 	VMOVUPS  (R9), Z4
 	VCMPPS   $0x03, Z4, Z0, K1
 	VPMOVM2D K1, Z5
@@ -50074,14 +50208,33 @@ of4vector8:
 	VORPS    Z5, Z3, Z3
 	JMP      of4link
 
-of4vector9:
+of4vector10:
+	VMOVUPS (R9), Z4
+	VMINPS  Z0, Z4, Z4
+	VMINPS  (R9), Z0, Z0
+	VORPS   Z4, Z0, Z0
+	VMOVUPS 64(R9), Z4
+	VMINPS  Z1, Z4, Z4
+	VMINPS  64(R9), Z1, Z1
+	VORPS   Z4, Z1, Z1
+	VMOVUPS 128(R9), Z4
+	VMINPS  Z2, Z4, Z4
+	VMINPS  128(R9), Z2, Z2
+	VORPS   Z4, Z2, Z2
+	VMOVUPS 192(R9), Z4
+	VMINPS  Z3, Z4, Z4
+	VMINPS  192(R9), Z3, Z3
+	VORPS   Z4, Z3, Z3
+	JMP     of4link
+
+of4vector11:
 	VDIVPS (R9), Z0, Z0
 	VDIVPS 64(R9), Z1, Z1
 	VDIVPS 128(R9), Z2, Z2
 	VDIVPS 192(R9), Z3, Z3
 	JMP    of4link
 
-of4vector10:
+of4vector12:
 	VMOVUPS (R9), Z4
 	VDIVPS  Z0, Z4, Z0
 	VMOVUPS 64(R9), Z4
@@ -50092,7 +50245,7 @@ of4vector10:
 	VDIVPS  Z3, Z4, Z3
 	JMP     of4link
 
-of4vector11:
+of4vector13:
 	VSQRTPS Z0, Z0
 	VSQRTPS Z1, Z1
 	VSQRTPS Z2, Z2
@@ -50107,16 +50260,18 @@ of4scalar:
 	JEQ          of4scalar1
 	CMPQ         R8, $0x02
 	JEQ          of4scalar2
-	CMPQ         R8, $0x04
-	JEQ          of4scalar4
 	CMPQ         R8, $0x05
 	JEQ          of4scalar5
-	CMPQ         R8, $0x08
-	JEQ          of4scalar8
+	CMPQ         R8, $0x06
+	JEQ          of4scalar6
 	CMPQ         R8, $0x09
 	JEQ          of4scalar9
 	CMPQ         R8, $0x0a
 	JEQ          of4scalar10
+	CMPQ         R8, $0x0b
+	JEQ          of4scalar11
+	CMPQ         R8, $0x0c
+	JEQ          of4scalar12
 
 of4scalar0:
 	VMULPS Z4, Z0, Z0
@@ -50139,14 +50294,14 @@ of4scalar2:
 	VMOVUPS Z4, Z3
 	JMP     of4link
 
-of4scalar4:
+of4scalar5:
 	VSUBPS Z4, Z0, Z0
 	VSUBPS Z4, Z1, Z1
 	VSUBPS Z4, Z2, Z2
 	VSUBPS Z4, Z3, Z3
 	JMP    of4link
 
-of4scalar5:
+of4scalar6:
 	VMOVUPS Z4, Z5
 	VSUBPS  Z0, Z5, Z0
 	VMOVUPS Z4, Z5
@@ -50157,7 +50312,7 @@ of4scalar5:
 	VSUBPS  Z3, Z4, Z3
 	JMP     of4link
 
-of4scalar8:
+of4scalar9:
 	VMOVUPS  Z4, Z5
 	VCMPPS   $0x03, Z5, Z0, K1
 	VPMOVM2D K1, Z6
@@ -50188,14 +50343,33 @@ of4scalar8:
 	VORPS    Z6, Z3, Z3
 	JMP      of4link
 
-of4scalar9:
+of4scalar10:
+	VMOVUPS Z4, Z5
+	VMINPS  Z0, Z5, Z5
+	VMINPS  Z4, Z0, Z0
+	VORPS   Z5, Z0, Z0
+	VMOVUPS Z4, Z5
+	VMINPS  Z1, Z5, Z5
+	VMINPS  Z4, Z1, Z1
+	VORPS   Z5, Z1, Z1
+	VMOVUPS Z4, Z5
+	VMINPS  Z2, Z5, Z5
+	VMINPS  Z4, Z2, Z2
+	VORPS   Z5, Z2, Z2
+	VMOVUPS Z4, Z5
+	VMINPS  Z3, Z5, Z5
+	VMINPS  Z4, Z3, Z3
+	VORPS   Z5, Z3, Z3
+	JMP     of4link
+
+of4scalar11:
 	VDIVPS Z4, Z0, Z0
 	VDIVPS Z4, Z1, Z1
 	VDIVPS Z4, Z2, Z2
 	VDIVPS Z4, Z3, Z3
 	JMP    of4link
 
-of4scalar10:
+of4scalar12:
 	VMOVUPS Z4, Z5
 	VDIVPS  Z0, Z5, Z0
 	VMOVUPS Z4, Z5
@@ -50252,6 +50426,10 @@ of1link:
 	JEQ     of1vector10
 	CMPQ    R8, $0x0b
 	JEQ     of1vector11
+	CMPQ    R8, $0x0c
+	JEQ     of1vector12
+	CMPQ    R8, $0x0d
+	JEQ     of1vector13
 
 of1vector0:
 	VMULPS (R9), Z0, Z0
@@ -50278,19 +50456,23 @@ of1vector3numbers:
 	JMP     of1link
 
 of1vector4:
+	PREFETCHT0 (R9)
+	JMP        of1link
+
+of1vector5:
 	VSUBPS (R9), Z0, Z0
 	JMP    of1link
 
-of1vector5:
+of1vector6:
 	VMOVUPS (R9), Z1
 	VSUBPS  Z0, Z1, Z0
 	JMP     of1link
 
-of1vector6:
+of1vector7:
 	VMULPS Z0, Z0, Z0
 	JMP    of1link
 
-of1vector7:
+of1vector8:
 	VXORPS    Z1, Z1, Z1
 	VPMOVZXBD (DI)(DX*1), Z2
 	VPCMPEQD  Z1, Z2, K1
@@ -50298,7 +50480,7 @@ of1vector7:
 	VANDNPS   Z0, Z1, Z0
 	JMP       of1link
 
-of1vector8:
+of1vector9:
 	VMOVUPS  (R9), Z1
 	VCMPPS   $0x03, Z1, Z0, K1
 	VPMOVM2D K1, Z2
@@ -50308,16 +50490,23 @@ of1vector8:
 	VORPS    Z2, Z0, Z0
 	JMP      of1link
 
-of1vector9:
+of1vector10:
+	VMOVUPS (R9), Z1
+	VMINPS  Z0, Z1, Z1
+	VMINPS  (R9), Z0, Z0
+	VORPS   Z1, Z0, Z0
+	JMP     of1link
+
+of1vector11:
 	VDIVPS (R9), Z0, Z0
 	JMP    of1link
 
-of1vector10:
+of1vector12:
 	VMOVUPS (R9), Z1
 	VDIVPS  Z0, Z1, Z0
 	JMP     of1link
 
-of1vector11:
+of1vector13:
 	VSQRTPS Z0, Z0
 	JMP     of1link
 
@@ -50329,16 +50518,18 @@ of1scalar:
 	JEQ          of1scalar1
 	CMPQ         R8, $0x02
 	JEQ          of1scalar2
-	CMPQ         R8, $0x04
-	JEQ          of1scalar4
 	CMPQ         R8, $0x05
 	JEQ          of1scalar5
-	CMPQ         R8, $0x08
-	JEQ          of1scalar8
+	CMPQ         R8, $0x06
+	JEQ          of1scalar6
 	CMPQ         R8, $0x09
 	JEQ          of1scalar9
 	CMPQ         R8, $0x0a
 	JEQ          of1scalar10
+	CMPQ         R8, $0x0b
+	JEQ          of1scalar11
+	CMPQ         R8, $0x0c
+	JEQ          of1scalar12
 
 of1scalar0:
 	VMULPS Z1, Z0, Z0
@@ -50352,16 +50543,16 @@ of1scalar2:
 	VMOVUPS Z1, Z0
 	JMP     of1link
 
-of1scalar4:
+of1scalar5:
 	VSUBPS Z1, Z0, Z0
 	JMP    of1link
 
-of1scalar5:
+of1scalar6:
 	VMOVUPS Z1, Z1
 	VSUBPS  Z0, Z1, Z0
 	JMP     of1link
 
-of1scalar8:
+of1scalar9:
 	VMOVUPS  Z1, Z2
 	VCMPPS   $0x03, Z2, Z0, K1
 	VPMOVM2D K1, Z3
@@ -50371,11 +50562,18 @@ of1scalar8:
 	VORPS    Z3, Z0, Z0
 	JMP      of1link
 
-of1scalar9:
+of1scalar10:
+	VMOVUPS Z1, Z2
+	VMINPS  Z0, Z2, Z2
+	VMINPS  Z1, Z0, Z0
+	VORPS   Z2, Z0, Z0
+	JMP     of1link
+
+of1scalar11:
 	VDIVPS Z1, Z0, Z0
 	JMP    of1link
 
-of1scalar10:
+of1scalar12:
 	VMOVUPS Z1, Z1
 	VDIVPS  Z0, Z1, Z0
 	JMP     of1link

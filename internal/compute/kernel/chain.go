@@ -17,11 +17,13 @@ const (
 	LinkAdd                        // a = a+x
 	LinkLoad                       // a = x
 	LinkStore                      // x = a; a NaN becomes the canonical one; no scalar
+	LinkPrefetch                   // asks for the cache lines of x, and leaves a as it is; no scalar
 	LinkSubtract                   // a = a-x
 	LinkSubtractFrom               // a = x-a
 	LinkSquare                     // a = a*a; no operand
 	LinkKeep                       // a = +0 where the bool x is 0; no scalar
 	LinkGreatest                   // a = fmath.Maximum32(a, x)
+	LinkLeast                      // a = fmath.Minimum32(a, x)
 	LinkDivide                     // a = a/x
 	LinkDivideInto                 // a = x/a
 	LinkSqrt                       // a = sqrt(a); no operand
@@ -71,7 +73,7 @@ func (l *Link) check(n int) {
 		need, mayBeScalar = 0, false
 	case LinkKeep:
 		need, mayBeScalar = n, false
-	case LinkStore:
+	case LinkStore, LinkPrefetch:
 		mayBeScalar = false
 	}
 	if l.IsScalar {
@@ -132,6 +134,8 @@ func combine(op LinkOp, a, x []float32) {
 		differenceGeneric(a, x, a)
 	case LinkGreatest:
 		greatestGeneric(a, a, x)
+	case LinkLeast:
+		leastGeneric(a, a, x)
 	case LinkDivide:
 		quotientGeneric(a, a, x)
 	case LinkDivideInto:

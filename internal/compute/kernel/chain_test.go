@@ -21,6 +21,8 @@ var linkRules = map[LinkOp]func(a, x float32) float32{
 	LinkSubtract:     func(a, x float32) float32 { return a - x },
 	LinkSubtractFrom: func(a, x float32) float32 { return x - a },
 	LinkGreatest:     fmath.Maximum32,
+	LinkLeast:        fmath.Minimum32,
+	LinkPrefetch:     func(a, _ float32) float32 { return a },
 	LinkDivide:       func(a, x float32) float32 { return a / x },
 	LinkDivideInto:   func(a, x float32) float32 { return x / a },
 }
@@ -65,7 +67,7 @@ func randomChain(src *source, count int, scalars []float32, mask []byte) func(ve
 				l.X = mask
 			case l.Op == LinkSquare || l.Op == LinkSqrt:
 				l.X = nil
-			case linkRules[l.Op] != nil && src.below(2) == 0:
+			case linkRules[l.Op] != nil && l.Op != LinkPrefetch && src.below(2) == 0:
 				l.IsScalar, l.X = true, memoryOf(scalars[src.below(len(scalars)):][:1])
 			}
 			links = append(links, l)

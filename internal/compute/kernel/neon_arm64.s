@@ -60579,6 +60579,10 @@ of12link:
 	BEQ of12vector10
 	CMP $11, R6
 	BEQ of12vector11
+	CMP $12, R6
+	BEQ of12vector12
+	CMP $13, R6
+	BEQ of12vector13
 
 of12vector0:
 	FLDPQ 0(R7), (F24, F25)
@@ -60780,6 +60784,15 @@ of12vector3numbers:
 	JMP of12link
 
 of12vector4:
+	PRFM 0(R7), PLDL1KEEP
+	PRFM 64(R7), PLDL1KEEP
+	PRFM 128(R7), PLDL1KEEP
+	PRFM 192(R7), PLDL1KEEP
+	PRFM 256(R7), PLDL1KEEP
+	PRFM 320(R7), PLDL1KEEP
+	JMP of12link
+
+of12vector5:
 	FLDPQ 0(R7), (F24, F25)
 	WORD $0x4eb8d400 // fsub v0.4s, v0.4s, v24.4s
 	WORD $0x4eb9d421 // fsub v1.4s, v1.4s, v25.4s
@@ -60818,7 +60831,7 @@ of12vector4:
 	WORD $0x4eb9d6f7 // fsub v23.4s, v23.4s, v25.4s
 	JMP of12link
 
-of12vector5:
+of12vector6:
 	FLDPQ 0(R7), (F24, F25)
 	WORD $0x4ea0d700 // fsub v0.4s, v24.4s, v0.4s
 	WORD $0x4ea1d721 // fsub v1.4s, v25.4s, v1.4s
@@ -60857,7 +60870,7 @@ of12vector5:
 	WORD $0x4eb7d737 // fsub v23.4s, v25.4s, v23.4s
 	JMP of12link
 
-of12vector6:
+of12vector7:
 	WORD $0x6e20dc00 // fmul v0.4s, v0.4s, v0.4s
 	WORD $0x6e21dc21 // fmul v1.4s, v1.4s, v1.4s
 	WORD $0x6e22dc42 // fmul v2.4s, v2.4s, v2.4s
@@ -60884,7 +60897,7 @@ of12vector6:
 	WORD $0x6e37def7 // fmul v23.4s, v23.4s, v23.4s
 	JMP of12link
 
-of12vector7:
+of12vector8:
 	WORD $0x6f00e418 // movi v24.2d, #0x0
 	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
@@ -60995,7 +61008,7 @@ of12vector7:
 	WORD $0x4e781ef7 // bic v23.16b, v23.16b, v24.16b
 	JMP of12link
 
-of12vector8:
+of12vector9:
 	FLDPQ 0(R7), (F24, F25)
 	WORD $0x4e38f41a // fmax v26.4s, v0.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
@@ -61214,7 +61227,154 @@ of12vector8:
 	WORD $0x4efb1f17 // orn v23.16b, v24.16b, v27.16b
 	JMP of12link
 
-of12vector9:
+of12vector10:
+	FLDPQ 0(R7), (F24, F25)
+	WORD $0x6eb8e41a // fcmgt v26.4s, v0.4s, v24.4s
+	WORD $0x6e601f1a // bsl v26.16b, v24.16b, v0.16b
+	WORD $0x6eb9e438 // fcmgt v24.4s, v1.4s, v25.4s
+	WORD $0x6e611f38 // bsl v24.16b, v25.16b, v1.16b
+	FLDPQ 0(R7), (F25, F27)
+	WORD $0x6ea0e73c // fcmgt v28.4s, v25.4s, v0.4s
+	WORD $0x6e791c1c // bsl v28.16b, v0.16b, v25.16b
+	WORD $0x6ea1e779 // fcmgt v25.4s, v27.4s, v1.4s
+	WORD $0x6e7b1c39 // bsl v25.16b, v1.16b, v27.16b
+	WORD $0x4eba1f80 // orr v0.16b, v28.16b, v26.16b
+	WORD $0x4eb81f21 // orr v1.16b, v25.16b, v24.16b
+	FLDPQ 32(R7), (F24, F25)
+	WORD $0x6eb8e45a // fcmgt v26.4s, v2.4s, v24.4s
+	WORD $0x6e621f1a // bsl v26.16b, v24.16b, v2.16b
+	WORD $0x6eb9e478 // fcmgt v24.4s, v3.4s, v25.4s
+	WORD $0x6e631f38 // bsl v24.16b, v25.16b, v3.16b
+	FLDPQ 32(R7), (F25, F27)
+	WORD $0x6ea2e73c // fcmgt v28.4s, v25.4s, v2.4s
+	WORD $0x6e791c5c // bsl v28.16b, v2.16b, v25.16b
+	WORD $0x6ea3e779 // fcmgt v25.4s, v27.4s, v3.4s
+	WORD $0x6e7b1c79 // bsl v25.16b, v3.16b, v27.16b
+	WORD $0x4eba1f82 // orr v2.16b, v28.16b, v26.16b
+	WORD $0x4eb81f23 // orr v3.16b, v25.16b, v24.16b
+	FLDPQ 64(R7), (F24, F25)
+	WORD $0x6eb8e49a // fcmgt v26.4s, v4.4s, v24.4s
+	WORD $0x6e641f1a // bsl v26.16b, v24.16b, v4.16b
+	WORD $0x6eb9e4b8 // fcmgt v24.4s, v5.4s, v25.4s
+	WORD $0x6e651f38 // bsl v24.16b, v25.16b, v5.16b
+	FLDPQ 64(R7), (F25, F27)
+	WORD $0x6ea4e73c // fcmgt v28.4s, v25.4s, v4.4s
+	WORD $0x6e791c9c // bsl v28.16b, v4.16b, v25.16b
+	WORD $0x6ea5e779 // fcmgt v25.4s, v27.4s, v5.4s
+	WORD $0x6e7b1cb9 // bsl v25.16b, v5.16b, v27.16b
+	WORD $0x4eba1f84 // orr v4.16b, v28.16b, v26.16b
+	WORD $0x4eb81f25 // orr v5.16b, v25.16b, v24.16b
+	FLDPQ 96(R7), (F24, F25)
+	WORD $0x6eb8e4da // fcmgt v26.4s, v6.4s, v24.4s
+	WORD $0x6e661f1a // bsl v26.16b, v24.16b, v6.16b
+	WORD $0x6eb9e4f8 // fcmgt v24.4s, v7.4s, v25.4s
+	WORD $0x6e671f38 // bsl v24.16b, v25.16b, v7.16b
+	FLDPQ 96(R7), (F25, F27)
+	WORD $0x6ea6e73c // fcmgt v28.4s, v25.4s, v6.4s
+	WORD $0x6e791cdc // bsl v28.16b, v6.16b, v25.16b
+	WORD $0x6ea7e779 // fcmgt v25.4s, v27.4s, v7.4s
+	WORD $0x6e7b1cf9 // bsl v25.16b, v7.16b, v27.16b
+	WORD $0x4eba1f86 // orr v6.16b, v28.16b, v26.16b
+	WORD $0x4eb81f27 // orr v7.16b, v25.16b, v24.16b
+	FLDPQ 128(R7), (F24, F25)
+	WORD $0x6eb8e51a // fcmgt v26.4s, v8.4s, v24.4s
+	WORD $0x6e681f1a // bsl v26.16b, v24.16b, v8.16b
+	WORD $0x6eb9e538 // fcmgt v24.4s, v9.4s, v25.4s
+	WORD $0x6e691f38 // bsl v24.16b, v25.16b, v9.16b
+	FLDPQ 128(R7), (F25, F27)
+	WORD $0x6ea8e73c // fcmgt v28.4s, v25.4s, v8.4s
+	WORD $0x6e791d1c // bsl v28.16b, v8.16b, v25.16b
+	WORD $0x6ea9e779 // fcmgt v25.4s, v27.4s, v9.4s
+	WORD $0x6e7b1d39 // bsl v25.16b, v9.16b, v27.16b
+	WORD $0x4eba1f88 // orr v8.16b, v28.16b, v26.16b
+	WORD $0x4eb81f29 // orr v9.16b, v25.16b, v24.16b
+	FLDPQ 160(R7), (F24, F25)
+	WORD $0x6eb8e55a // fcmgt v26.4s, v10.4s, v24.4s
+	WORD $0x6e6a1f1a // bsl v26.16b, v24.16b, v10.16b
+	WORD $0x6eb9e578 // fcmgt v24.4s, v11.4s, v25.4s
+	WORD $0x6e6b1f38 // bsl v24.16b, v25.16b, v11.16b
+	FLDPQ 160(R7), (F25, F27)
+	WORD $0x6eaae73c // fcmgt v28.4s, v25.4s, v10.4s
+	WORD $0x6e791d5c // bsl v28.16b, v10.16b, v25.16b
+	WORD $0x6eabe779 // fcmgt v25.4s, v27.4s, v11.4s
+	WORD $0x6e7b1d79 // bsl v25.16b, v11.16b, v27.16b
+	WORD $0x4eba1f8a // orr v10.16b, v28.16b, v26.16b
+	WORD $0x4eb81f2b // orr v11.16b, v25.16b, v24.16b
+	FLDPQ 192(R7), (F24, F25)
+	WORD $0x6eb8e59a // fcmgt v26.4s, v12.4s, v24.4s
+	WORD $0x6e6c1f1a // bsl v26.16b, v24.16b, v12.16b
+	WORD $0x6eb9e5b8 // fcmgt v24.4s, v13.4s, v25.4s
+	WORD $0x6e6d1f38 // bsl v24.16b, v25.16b, v13.16b
+	FLDPQ 192(R7), (F25, F27)
+	WORD $0x6eace73c // fcmgt v28.4s, v25.4s, v12.4s
+	WORD $0x6e791d9c // bsl v28.16b, v12.16b, v25.16b
+	WORD $0x6eade779 // fcmgt v25.4s, v27.4s, v13.4s
+	WORD $0x6e7b1db9 // bsl v25.16b, v13.16b, v27.16b
+	WORD $0x4eba1f8c // orr v12.16b, v28.16b, v26.16b
+	WORD $0x4eb81f2d // orr v13.16b, v25.16b, v24.16b
+	FLDPQ 224(R7), (F24, F25)
+	WORD $0x6eb8e5da // fcmgt v26.4s, v14.4s, v24.4s
+	WORD $0x6e6e1f1a // bsl v26.16b, v24.16b, v14.16b
+	WORD $0x6eb9e5f8 // fcmgt v24.4s, v15.4s, v25.4s
+	WORD $0x6e6f1f38 // bsl v24.16b, v25.16b, v15.16b
+	FLDPQ 224(R7), (F25, F27)
+	WORD $0x6eaee73c // fcmgt v28.4s, v25.4s, v14.4s
+	WORD $0x6e791ddc // bsl v28.16b, v14.16b, v25.16b
+	WORD $0x6eafe779 // fcmgt v25.4s, v27.4s, v15.4s
+	WORD $0x6e7b1df9 // bsl v25.16b, v15.16b, v27.16b
+	WORD $0x4eba1f8e // orr v14.16b, v28.16b, v26.16b
+	WORD $0x4eb81f2f // orr v15.16b, v25.16b, v24.16b
+	FLDPQ 256(R7), (F24, F25)
+	WORD $0x6eb8e61a // fcmgt v26.4s, v16.4s, v24.4s
+	WORD $0x6e701f1a // bsl v26.16b, v24.16b, v16.16b
+	WORD $0x6eb9e638 // fcmgt v24.4s, v17.4s, v25.4s
+	WORD $0x6e711f38 // bsl v24.16b, v25.16b, v17.16b
+	FLDPQ 256(R7), (F25, F27)
+	WORD $0x6eb0e73c // fcmgt v28.4s, v25.4s, v16.4s
+	WORD $0x6e791e1c // bsl v28.16b, v16.16b, v25.16b
+	WORD $0x6eb1e779 // fcmgt v25.4s, v27.4s, v17.4s
+	WORD $0x6e7b1e39 // bsl v25.16b, v17.16b, v27.16b
+	WORD $0x4eba1f90 // orr v16.16b, v28.16b, v26.16b
+	WORD $0x4eb81f31 // orr v17.16b, v25.16b, v24.16b
+	FLDPQ 288(R7), (F24, F25)
+	WORD $0x6eb8e65a // fcmgt v26.4s, v18.4s, v24.4s
+	WORD $0x6e721f1a // bsl v26.16b, v24.16b, v18.16b
+	WORD $0x6eb9e678 // fcmgt v24.4s, v19.4s, v25.4s
+	WORD $0x6e731f38 // bsl v24.16b, v25.16b, v19.16b
+	FLDPQ 288(R7), (F25, F27)
+	WORD $0x6eb2e73c // fcmgt v28.4s, v25.4s, v18.4s
+	WORD $0x6e791e5c // bsl v28.16b, v18.16b, v25.16b
+	WORD $0x6eb3e779 // fcmgt v25.4s, v27.4s, v19.4s
+	WORD $0x6e7b1e79 // bsl v25.16b, v19.16b, v27.16b
+	WORD $0x4eba1f92 // orr v18.16b, v28.16b, v26.16b
+	WORD $0x4eb81f33 // orr v19.16b, v25.16b, v24.16b
+	FLDPQ 320(R7), (F24, F25)
+	WORD $0x6eb8e69a // fcmgt v26.4s, v20.4s, v24.4s
+	WORD $0x6e741f1a // bsl v26.16b, v24.16b, v20.16b
+	WORD $0x6eb9e6b8 // fcmgt v24.4s, v21.4s, v25.4s
+	WORD $0x6e751f38 // bsl v24.16b, v25.16b, v21.16b
+	FLDPQ 320(R7), (F25, F27)
+	WORD $0x6eb4e73c // fcmgt v28.4s, v25.4s, v20.4s
+	WORD $0x6e791e9c // bsl v28.16b, v20.16b, v25.16b
+	WORD $0x6eb5e779 // fcmgt v25.4s, v27.4s, v21.4s
+	WORD $0x6e7b1eb9 // bsl v25.16b, v21.16b, v27.16b
+	WORD $0x4eba1f94 // orr v20.16b, v28.16b, v26.16b
+	WORD $0x4eb81f35 // orr v21.16b, v25.16b, v24.16b
+	FLDPQ 352(R7), (F24, F25)
+	WORD $0x6eb8e6da // fcmgt v26.4s, v22.4s, v24.4s
+	WORD $0x6e761f1a // bsl v26.16b, v24.16b, v22.16b
+	WORD $0x6eb9e6f8 // fcmgt v24.4s, v23.4s, v25.4s
+	WORD $0x6e771f38 // bsl v24.16b, v25.16b, v23.16b
+	FLDPQ 352(R7), (F25, F27)
+	WORD $0x6eb6e73c // fcmgt v28.4s, v25.4s, v22.4s
+	WORD $0x6e791edc // bsl v28.16b, v22.16b, v25.16b
+	WORD $0x6eb7e779 // fcmgt v25.4s, v27.4s, v23.4s
+	WORD $0x6e7b1ef9 // bsl v25.16b, v23.16b, v27.16b
+	WORD $0x4eba1f96 // orr v22.16b, v28.16b, v26.16b
+	WORD $0x4eb81f37 // orr v23.16b, v25.16b, v24.16b
+	JMP of12link
+
+of12vector11:
 	FLDPQ 0(R7), (F24, F25)
 	WORD $0x6e38fc00 // fdiv v0.4s, v0.4s, v24.4s
 	WORD $0x6e39fc21 // fdiv v1.4s, v1.4s, v25.4s
@@ -61253,7 +61413,7 @@ of12vector9:
 	WORD $0x6e39fef7 // fdiv v23.4s, v23.4s, v25.4s
 	JMP of12link
 
-of12vector10:
+of12vector12:
 	FLDPQ 0(R7), (F24, F25)
 	WORD $0x6e20ff00 // fdiv v0.4s, v24.4s, v0.4s
 	WORD $0x6e21ff21 // fdiv v1.4s, v25.4s, v1.4s
@@ -61292,7 +61452,7 @@ of12vector10:
 	WORD $0x6e37ff37 // fdiv v23.4s, v25.4s, v23.4s
 	JMP of12link
 
-of12vector11:
+of12vector13:
 	WORD $0x6ea1f800 // fsqrt v0.4s, v0.4s
 	WORD $0x6ea1f821 // fsqrt v1.4s, v1.4s
 	WORD $0x6ea1f842 // fsqrt v2.4s, v2.4s
@@ -61327,16 +61487,18 @@ of12scalar:
 	BEQ of12scalar1
 	CMP $2, R6
 	BEQ of12scalar2
-	CMP $4, R6
-	BEQ of12scalar4
 	CMP $5, R6
 	BEQ of12scalar5
-	CMP $8, R6
-	BEQ of12scalar8
+	CMP $6, R6
+	BEQ of12scalar6
 	CMP $9, R6
 	BEQ of12scalar9
 	CMP $10, R6
 	BEQ of12scalar10
+	CMP $11, R6
+	BEQ of12scalar11
+	CMP $12, R6
+	BEQ of12scalar12
 
 of12scalar0:
 	WORD $0x6e38dc00 // fmul v0.4s, v0.4s, v24.4s
@@ -61419,7 +61581,7 @@ of12scalar2:
 	VMOV V24.B16, V23.B16
 	JMP of12link
 
-of12scalar4:
+of12scalar5:
 	WORD $0x4eb8d400 // fsub v0.4s, v0.4s, v24.4s
 	WORD $0x4eb8d421 // fsub v1.4s, v1.4s, v24.4s
 	WORD $0x4eb8d442 // fsub v2.4s, v2.4s, v24.4s
@@ -61446,7 +61608,7 @@ of12scalar4:
 	WORD $0x4eb8d6f7 // fsub v23.4s, v23.4s, v24.4s
 	JMP of12link
 
-of12scalar5:
+of12scalar6:
 	WORD $0x4ea0d700 // fsub v0.4s, v24.4s, v0.4s
 	WORD $0x4ea1d701 // fsub v1.4s, v24.4s, v1.4s
 	WORD $0x4ea2d702 // fsub v2.4s, v24.4s, v2.4s
@@ -61473,7 +61635,7 @@ of12scalar5:
 	WORD $0x4eb7d717 // fsub v23.4s, v24.4s, v23.4s
 	JMP of12link
 
-of12scalar8:
+of12scalar9:
 	WORD $0x4e38f419 // fmax v25.4s, v0.4s, v24.4s
 	WORD $0x4e39e739 // fcmeq v25.4s, v25.4s, v25.4s
 	WORD $0x4e38f43a // fmax v26.4s, v1.4s, v24.4s
@@ -61668,7 +61830,130 @@ of12scalar8:
 	WORD $0x4efa1f17 // orn v23.16b, v24.16b, v26.16b
 	JMP of12link
 
-of12scalar9:
+of12scalar10:
+	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
+	WORD $0x6e601f19 // bsl v25.16b, v24.16b, v0.16b
+	WORD $0x6eb8e43a // fcmgt v26.4s, v1.4s, v24.4s
+	WORD $0x6e611f1a // bsl v26.16b, v24.16b, v1.16b
+	WORD $0x6ea0e71b // fcmgt v27.4s, v24.4s, v0.4s
+	WORD $0x6e781c1b // bsl v27.16b, v0.16b, v24.16b
+	WORD $0x6ea1e71c // fcmgt v28.4s, v24.4s, v1.4s
+	WORD $0x6e781c3c // bsl v28.16b, v1.16b, v24.16b
+	WORD $0x4eb91f60 // orr v0.16b, v27.16b, v25.16b
+	WORD $0x4eba1f81 // orr v1.16b, v28.16b, v26.16b
+	WORD $0x6eb8e459 // fcmgt v25.4s, v2.4s, v24.4s
+	WORD $0x6e621f19 // bsl v25.16b, v24.16b, v2.16b
+	WORD $0x6eb8e47a // fcmgt v26.4s, v3.4s, v24.4s
+	WORD $0x6e631f1a // bsl v26.16b, v24.16b, v3.16b
+	WORD $0x6ea2e71b // fcmgt v27.4s, v24.4s, v2.4s
+	WORD $0x6e781c5b // bsl v27.16b, v2.16b, v24.16b
+	WORD $0x6ea3e71c // fcmgt v28.4s, v24.4s, v3.4s
+	WORD $0x6e781c7c // bsl v28.16b, v3.16b, v24.16b
+	WORD $0x4eb91f62 // orr v2.16b, v27.16b, v25.16b
+	WORD $0x4eba1f83 // orr v3.16b, v28.16b, v26.16b
+	WORD $0x6eb8e499 // fcmgt v25.4s, v4.4s, v24.4s
+	WORD $0x6e641f19 // bsl v25.16b, v24.16b, v4.16b
+	WORD $0x6eb8e4ba // fcmgt v26.4s, v5.4s, v24.4s
+	WORD $0x6e651f1a // bsl v26.16b, v24.16b, v5.16b
+	WORD $0x6ea4e71b // fcmgt v27.4s, v24.4s, v4.4s
+	WORD $0x6e781c9b // bsl v27.16b, v4.16b, v24.16b
+	WORD $0x6ea5e71c // fcmgt v28.4s, v24.4s, v5.4s
+	WORD $0x6e781cbc // bsl v28.16b, v5.16b, v24.16b
+	WORD $0x4eb91f64 // orr v4.16b, v27.16b, v25.16b
+	WORD $0x4eba1f85 // orr v5.16b, v28.16b, v26.16b
+	WORD $0x6eb8e4d9 // fcmgt v25.4s, v6.4s, v24.4s
+	WORD $0x6e661f19 // bsl v25.16b, v24.16b, v6.16b
+	WORD $0x6eb8e4fa // fcmgt v26.4s, v7.4s, v24.4s
+	WORD $0x6e671f1a // bsl v26.16b, v24.16b, v7.16b
+	WORD $0x6ea6e71b // fcmgt v27.4s, v24.4s, v6.4s
+	WORD $0x6e781cdb // bsl v27.16b, v6.16b, v24.16b
+	WORD $0x6ea7e71c // fcmgt v28.4s, v24.4s, v7.4s
+	WORD $0x6e781cfc // bsl v28.16b, v7.16b, v24.16b
+	WORD $0x4eb91f66 // orr v6.16b, v27.16b, v25.16b
+	WORD $0x4eba1f87 // orr v7.16b, v28.16b, v26.16b
+	WORD $0x6eb8e519 // fcmgt v25.4s, v8.4s, v24.4s
+	WORD $0x6e681f19 // bsl v25.16b, v24.16b, v8.16b
+	WORD $0x6eb8e53a // fcmgt v26.4s, v9.4s, v24.4s
+	WORD $0x6e691f1a // bsl v26.16b, v24.16b, v9.16b
+	WORD $0x6ea8e71b // fcmgt v27.4s, v24.4s, v8.4s
+	WORD $0x6e781d1b // bsl v27.16b, v8.16b, v24.16b
+	WORD $0x6ea9e71c // fcmgt v28.4s, v24.4s, v9.4s
+	WORD $0x6e781d3c // bsl v28.16b, v9.16b, v24.16b
+	WORD $0x4eb91f68 // orr v8.16b, v27.16b, v25.16b
+	WORD $0x4eba1f89 // orr v9.16b, v28.16b, v26.16b
+	WORD $0x6eb8e559 // fcmgt v25.4s, v10.4s, v24.4s
+	WORD $0x6e6a1f19 // bsl v25.16b, v24.16b, v10.16b
+	WORD $0x6eb8e57a // fcmgt v26.4s, v11.4s, v24.4s
+	WORD $0x6e6b1f1a // bsl v26.16b, v24.16b, v11.16b
+	WORD $0x6eaae71b // fcmgt v27.4s, v24.4s, v10.4s
+	WORD $0x6e781d5b // bsl v27.16b, v10.16b, v24.16b
+	WORD $0x6eabe71c // fcmgt v28.4s, v24.4s, v11.4s
+	WORD $0x6e781d7c // bsl v28.16b, v11.16b, v24.16b
+	WORD $0x4eb91f6a // orr v10.16b, v27.16b, v25.16b
+	WORD $0x4eba1f8b // orr v11.16b, v28.16b, v26.16b
+	WORD $0x6eb8e599 // fcmgt v25.4s, v12.4s, v24.4s
+	WORD $0x6e6c1f19 // bsl v25.16b, v24.16b, v12.16b
+	WORD $0x6eb8e5ba // fcmgt v26.4s, v13.4s, v24.4s
+	WORD $0x6e6d1f1a // bsl v26.16b, v24.16b, v13.16b
+	WORD $0x6eace71b // fcmgt v27.4s, v24.4s, v12.4s
+	WORD $0x6e781d9b // bsl v27.16b, v12.16b, v24.16b
+	WORD $0x6eade71c // fcmgt v28.4s, v24.4s, v13.4s
+	WORD $0x6e781dbc // bsl v28.16b, v13.16b, v24.16b
+	WORD $0x4eb91f6c // orr v12.16b, v27.16b, v25.16b
+	WORD $0x4eba1f8d // orr v13.16b, v28.16b, v26.16b
+	WORD $0x6eb8e5d9 // fcmgt v25.4s, v14.4s, v24.4s
+	WORD $0x6e6e1f19 // bsl v25.16b, v24.16b, v14.16b
+	WORD $0x6eb8e5fa // fcmgt v26.4s, v15.4s, v24.4s
+	WORD $0x6e6f1f1a // bsl v26.16b, v24.16b, v15.16b
+	WORD $0x6eaee71b // fcmgt v27.4s, v24.4s, v14.4s
+	WORD $0x6e781ddb // bsl v27.16b, v14.16b, v24.16b
+	WORD $0x6eafe71c // fcmgt v28.4s, v24.4s, v15.4s
+	WORD $0x6e781dfc // bsl v28.16b, v15.16b, v24.16b
+	WORD $0x4eb91f6e // orr v14.16b, v27.16b, v25.16b
+	WORD $0x4eba1f8f // orr v15.16b, v28.16b, v26.16b
+	WORD $0x6eb8e619 // fcmgt v25.4s, v16.4s, v24.4s
+	WORD $0x6e701f19 // bsl v25.16b, v24.16b, v16.16b
+	WORD $0x6eb8e63a // fcmgt v26.4s, v17.4s, v24.4s
+	WORD $0x6e711f1a // bsl v26.16b, v24.16b, v17.16b
+	WORD $0x6eb0e71b // fcmgt v27.4s, v24.4s, v16.4s
+	WORD $0x6e781e1b // bsl v27.16b, v16.16b, v24.16b
+	WORD $0x6eb1e71c // fcmgt v28.4s, v24.4s, v17.4s
+	WORD $0x6e781e3c // bsl v28.16b, v17.16b, v24.16b
+	WORD $0x4eb91f70 // orr v16.16b, v27.16b, v25.16b
+	WORD $0x4eba1f91 // orr v17.16b, v28.16b, v26.16b
+	WORD $0x6eb8e659 // fcmgt v25.4s, v18.4s, v24.4s
+	WORD $0x6e721f19 // bsl v25.16b, v24.16b, v18.16b
+	WORD $0x6eb8e67a // fcmgt v26.4s, v19.4s, v24.4s
+	WORD $0x6e731f1a // bsl v26.16b, v24.16b, v19.16b
+	WORD $0x6eb2e71b // fcmgt v27.4s, v24.4s, v18.4s
+	WORD $0x6e781e5b // bsl v27.16b, v18.16b, v24.16b
+	WORD $0x6eb3e71c // fcmgt v28.4s, v24.4s, v19.4s
+	WORD $0x6e781e7c // bsl v28.16b, v19.16b, v24.16b
+	WORD $0x4eb91f72 // orr v18.16b, v27.16b, v25.16b
+	WORD $0x4eba1f93 // orr v19.16b, v28.16b, v26.16b
+	WORD $0x6eb8e699 // fcmgt v25.4s, v20.4s, v24.4s
+	WORD $0x6e741f19 // bsl v25.16b, v24.16b, v20.16b
+	WORD $0x6eb8e6ba // fcmgt v26.4s, v21.4s, v24.4s
+	WORD $0x6e751f1a // bsl v26.16b, v24.16b, v21.16b
+	WORD $0x6eb4e71b // fcmgt v27.4s, v24.4s, v20.4s
+	WORD $0x6e781e9b // bsl v27.16b, v20.16b, v24.16b
+	WORD $0x6eb5e71c // fcmgt v28.4s, v24.4s, v21.4s
+	WORD $0x6e781ebc // bsl v28.16b, v21.16b, v24.16b
+	WORD $0x4eb91f74 // orr v20.16b, v27.16b, v25.16b
+	WORD $0x4eba1f95 // orr v21.16b, v28.16b, v26.16b
+	WORD $0x6eb8e6d9 // fcmgt v25.4s, v22.4s, v24.4s
+	WORD $0x6e761f19 // bsl v25.16b, v24.16b, v22.16b
+	WORD $0x6eb8e6fa // fcmgt v26.4s, v23.4s, v24.4s
+	WORD $0x6e771f1a // bsl v26.16b, v24.16b, v23.16b
+	WORD $0x6eb6e71b // fcmgt v27.4s, v24.4s, v22.4s
+	WORD $0x6e781edb // bsl v27.16b, v22.16b, v24.16b
+	WORD $0x6eb7e71c // fcmgt v28.4s, v24.4s, v23.4s
+	WORD $0x6e781efc // bsl v28.16b, v23.16b, v24.16b
+	WORD $0x4eb91f76 // orr v22.16b, v27.16b, v25.16b
+	WORD $0x4eba1f97 // orr v23.16b, v28.16b, v26.16b
+	JMP of12link
+
+of12scalar11:
 	WORD $0x6e38fc00 // fdiv v0.4s, v0.4s, v24.4s
 	WORD $0x6e38fc21 // fdiv v1.4s, v1.4s, v24.4s
 	WORD $0x6e38fc42 // fdiv v2.4s, v2.4s, v24.4s
@@ -61695,7 +61980,7 @@ of12scalar9:
 	WORD $0x6e38fef7 // fdiv v23.4s, v23.4s, v24.4s
 	JMP of12link
 
-of12scalar10:
+of12scalar12:
 	WORD $0x6e20ff00 // fdiv v0.4s, v24.4s, v0.4s
 	WORD $0x6e21ff01 // fdiv v1.4s, v24.4s, v1.4s
 	WORD $0x6e22ff02 // fdiv v2.4s, v24.4s, v2.4s
@@ -61774,6 +62059,10 @@ of4link:
 	BEQ of4vector10
 	CMP $11, R6
 	BEQ of4vector11
+	CMP $12, R6
+	BEQ of4vector12
+	CMP $13, R6
+	BEQ of4vector13
 
 of4vector0:
 	FLDPQ 0(R7), (F8, F9)
@@ -61855,6 +62144,11 @@ of4vector3numbers:
 	JMP of4link
 
 of4vector4:
+	PRFM 0(R7), PLDL1KEEP
+	PRFM 64(R7), PLDL1KEEP
+	JMP of4link
+
+of4vector5:
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4ea8d400 // fsub v0.4s, v0.4s, v8.4s
 	WORD $0x4ea9d421 // fsub v1.4s, v1.4s, v9.4s
@@ -61869,7 +62163,7 @@ of4vector4:
 	WORD $0x4ea9d4e7 // fsub v7.4s, v7.4s, v9.4s
 	JMP of4link
 
-of4vector5:
+of4vector6:
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4ea0d500 // fsub v0.4s, v8.4s, v0.4s
 	WORD $0x4ea1d521 // fsub v1.4s, v9.4s, v1.4s
@@ -61884,7 +62178,7 @@ of4vector5:
 	WORD $0x4ea7d527 // fsub v7.4s, v9.4s, v7.4s
 	JMP of4link
 
-of4vector6:
+of4vector7:
 	WORD $0x6e20dc00 // fmul v0.4s, v0.4s, v0.4s
 	WORD $0x6e21dc21 // fmul v1.4s, v1.4s, v1.4s
 	WORD $0x6e22dc42 // fmul v2.4s, v2.4s, v2.4s
@@ -61895,7 +62189,7 @@ of4vector6:
 	WORD $0x6e27dce7 // fmul v7.4s, v7.4s, v7.4s
 	JMP of4link
 
-of4vector7:
+of4vector8:
 	WORD $0x6f00e408 // movi v8.2d, #0x0
 	FMOVD (R8)(R3), F9
 	WORD $0x2f08a529 // uxtl v9.8h, v9.8b
@@ -61934,7 +62228,7 @@ of4vector7:
 	WORD $0x4e681ce7 // bic v7.16b, v7.16b, v8.16b
 	JMP of4link
 
-of4vector8:
+of4vector9:
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x4e28f40a // fmax v10.4s, v0.4s, v8.4s
 	WORD $0x4e2ae54a // fcmeq v10.4s, v10.4s, v10.4s
@@ -62009,7 +62303,58 @@ of4vector8:
 	WORD $0x4eeb1d07 // orn v7.16b, v8.16b, v11.16b
 	JMP of4link
 
-of4vector9:
+of4vector10:
+	FLDPQ 0(R7), (F8, F9)
+	WORD $0x6ea8e40a // fcmgt v10.4s, v0.4s, v8.4s
+	WORD $0x6e601d0a // bsl v10.16b, v8.16b, v0.16b
+	WORD $0x6ea9e428 // fcmgt v8.4s, v1.4s, v9.4s
+	WORD $0x6e611d28 // bsl v8.16b, v9.16b, v1.16b
+	FLDPQ 0(R7), (F9, F11)
+	WORD $0x6ea0e52c // fcmgt v12.4s, v9.4s, v0.4s
+	WORD $0x6e691c0c // bsl v12.16b, v0.16b, v9.16b
+	WORD $0x6ea1e569 // fcmgt v9.4s, v11.4s, v1.4s
+	WORD $0x6e6b1c29 // bsl v9.16b, v1.16b, v11.16b
+	WORD $0x4eaa1d80 // orr v0.16b, v12.16b, v10.16b
+	WORD $0x4ea81d21 // orr v1.16b, v9.16b, v8.16b
+	FLDPQ 32(R7), (F8, F9)
+	WORD $0x6ea8e44a // fcmgt v10.4s, v2.4s, v8.4s
+	WORD $0x6e621d0a // bsl v10.16b, v8.16b, v2.16b
+	WORD $0x6ea9e468 // fcmgt v8.4s, v3.4s, v9.4s
+	WORD $0x6e631d28 // bsl v8.16b, v9.16b, v3.16b
+	FLDPQ 32(R7), (F9, F11)
+	WORD $0x6ea2e52c // fcmgt v12.4s, v9.4s, v2.4s
+	WORD $0x6e691c4c // bsl v12.16b, v2.16b, v9.16b
+	WORD $0x6ea3e569 // fcmgt v9.4s, v11.4s, v3.4s
+	WORD $0x6e6b1c69 // bsl v9.16b, v3.16b, v11.16b
+	WORD $0x4eaa1d82 // orr v2.16b, v12.16b, v10.16b
+	WORD $0x4ea81d23 // orr v3.16b, v9.16b, v8.16b
+	FLDPQ 64(R7), (F8, F9)
+	WORD $0x6ea8e48a // fcmgt v10.4s, v4.4s, v8.4s
+	WORD $0x6e641d0a // bsl v10.16b, v8.16b, v4.16b
+	WORD $0x6ea9e4a8 // fcmgt v8.4s, v5.4s, v9.4s
+	WORD $0x6e651d28 // bsl v8.16b, v9.16b, v5.16b
+	FLDPQ 64(R7), (F9, F11)
+	WORD $0x6ea4e52c // fcmgt v12.4s, v9.4s, v4.4s
+	WORD $0x6e691c8c // bsl v12.16b, v4.16b, v9.16b
+	WORD $0x6ea5e569 // fcmgt v9.4s, v11.4s, v5.4s
+	WORD $0x6e6b1ca9 // bsl v9.16b, v5.16b, v11.16b
+	WORD $0x4eaa1d84 // orr v4.16b, v12.16b, v10.16b
+	WORD $0x4ea81d25 // orr v5.16b, v9.16b, v8.16b
+	FLDPQ 96(R7), (F8, F9)
+	WORD $0x6ea8e4ca // fcmgt v10.4s, v6.4s, v8.4s
+	WORD $0x6e661d0a // bsl v10.16b, v8.16b, v6.16b
+	WORD $0x6ea9e4e8 // fcmgt v8.4s, v7.4s, v9.4s
+	WORD $0x6e671d28 // bsl v8.16b, v9.16b, v7.16b
+	FLDPQ 96(R7), (F9, F11)
+	WORD $0x6ea6e52c // fcmgt v12.4s, v9.4s, v6.4s
+	WORD $0x6e691ccc // bsl v12.16b, v6.16b, v9.16b
+	WORD $0x6ea7e569 // fcmgt v9.4s, v11.4s, v7.4s
+	WORD $0x6e6b1ce9 // bsl v9.16b, v7.16b, v11.16b
+	WORD $0x4eaa1d86 // orr v6.16b, v12.16b, v10.16b
+	WORD $0x4ea81d27 // orr v7.16b, v9.16b, v8.16b
+	JMP of4link
+
+of4vector11:
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x6e28fc00 // fdiv v0.4s, v0.4s, v8.4s
 	WORD $0x6e29fc21 // fdiv v1.4s, v1.4s, v9.4s
@@ -62024,7 +62369,7 @@ of4vector9:
 	WORD $0x6e29fce7 // fdiv v7.4s, v7.4s, v9.4s
 	JMP of4link
 
-of4vector10:
+of4vector12:
 	FLDPQ 0(R7), (F8, F9)
 	WORD $0x6e20fd00 // fdiv v0.4s, v8.4s, v0.4s
 	WORD $0x6e21fd21 // fdiv v1.4s, v9.4s, v1.4s
@@ -62039,7 +62384,7 @@ of4vector10:
 	WORD $0x6e27fd27 // fdiv v7.4s, v9.4s, v7.4s
 	JMP of4link
 
-of4vector11:
+of4vector13:
 	WORD $0x6ea1f800 // fsqrt v0.4s, v0.4s
 	WORD $0x6ea1f821 // fsqrt v1.4s, v1.4s
 	WORD $0x6ea1f842 // fsqrt v2.4s, v2.4s
@@ -62058,16 +62403,18 @@ of4scalar:
 	BEQ of4scalar1
 	CMP $2, R6
 	BEQ of4scalar2
-	CMP $4, R6
-	BEQ of4scalar4
 	CMP $5, R6
 	BEQ of4scalar5
-	CMP $8, R6
-	BEQ of4scalar8
+	CMP $6, R6
+	BEQ of4scalar6
 	CMP $9, R6
 	BEQ of4scalar9
 	CMP $10, R6
 	BEQ of4scalar10
+	CMP $11, R6
+	BEQ of4scalar11
+	CMP $12, R6
+	BEQ of4scalar12
 
 of4scalar0:
 	WORD $0x6e28dc00 // fmul v0.4s, v0.4s, v8.4s
@@ -62102,7 +62449,7 @@ of4scalar2:
 	VMOV V8.B16, V7.B16
 	JMP of4link
 
-of4scalar4:
+of4scalar5:
 	WORD $0x4ea8d400 // fsub v0.4s, v0.4s, v8.4s
 	WORD $0x4ea8d421 // fsub v1.4s, v1.4s, v8.4s
 	WORD $0x4ea8d442 // fsub v2.4s, v2.4s, v8.4s
@@ -62113,7 +62460,7 @@ of4scalar4:
 	WORD $0x4ea8d4e7 // fsub v7.4s, v7.4s, v8.4s
 	JMP of4link
 
-of4scalar5:
+of4scalar6:
 	WORD $0x4ea0d500 // fsub v0.4s, v8.4s, v0.4s
 	WORD $0x4ea1d501 // fsub v1.4s, v8.4s, v1.4s
 	WORD $0x4ea2d502 // fsub v2.4s, v8.4s, v2.4s
@@ -62124,7 +62471,7 @@ of4scalar5:
 	WORD $0x4ea7d507 // fsub v7.4s, v8.4s, v7.4s
 	JMP of4link
 
-of4scalar8:
+of4scalar9:
 	WORD $0x4e28f409 // fmax v9.4s, v0.4s, v8.4s
 	WORD $0x4e29e529 // fcmeq v9.4s, v9.4s, v9.4s
 	WORD $0x4e28f42a // fmax v10.4s, v1.4s, v8.4s
@@ -62191,7 +62538,50 @@ of4scalar8:
 	WORD $0x4eea1d07 // orn v7.16b, v8.16b, v10.16b
 	JMP of4link
 
-of4scalar9:
+of4scalar10:
+	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
+	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
+	WORD $0x6ea8e42a // fcmgt v10.4s, v1.4s, v8.4s
+	WORD $0x6e611d0a // bsl v10.16b, v8.16b, v1.16b
+	WORD $0x6ea0e50b // fcmgt v11.4s, v8.4s, v0.4s
+	WORD $0x6e681c0b // bsl v11.16b, v0.16b, v8.16b
+	WORD $0x6ea1e50c // fcmgt v12.4s, v8.4s, v1.4s
+	WORD $0x6e681c2c // bsl v12.16b, v1.16b, v8.16b
+	WORD $0x4ea91d60 // orr v0.16b, v11.16b, v9.16b
+	WORD $0x4eaa1d81 // orr v1.16b, v12.16b, v10.16b
+	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
+	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
+	WORD $0x6ea8e46a // fcmgt v10.4s, v3.4s, v8.4s
+	WORD $0x6e631d0a // bsl v10.16b, v8.16b, v3.16b
+	WORD $0x6ea2e50b // fcmgt v11.4s, v8.4s, v2.4s
+	WORD $0x6e681c4b // bsl v11.16b, v2.16b, v8.16b
+	WORD $0x6ea3e50c // fcmgt v12.4s, v8.4s, v3.4s
+	WORD $0x6e681c6c // bsl v12.16b, v3.16b, v8.16b
+	WORD $0x4ea91d62 // orr v2.16b, v11.16b, v9.16b
+	WORD $0x4eaa1d83 // orr v3.16b, v12.16b, v10.16b
+	WORD $0x6ea8e489 // fcmgt v9.4s, v4.4s, v8.4s
+	WORD $0x6e641d09 // bsl v9.16b, v8.16b, v4.16b
+	WORD $0x6ea8e4aa // fcmgt v10.4s, v5.4s, v8.4s
+	WORD $0x6e651d0a // bsl v10.16b, v8.16b, v5.16b
+	WORD $0x6ea4e50b // fcmgt v11.4s, v8.4s, v4.4s
+	WORD $0x6e681c8b // bsl v11.16b, v4.16b, v8.16b
+	WORD $0x6ea5e50c // fcmgt v12.4s, v8.4s, v5.4s
+	WORD $0x6e681cac // bsl v12.16b, v5.16b, v8.16b
+	WORD $0x4ea91d64 // orr v4.16b, v11.16b, v9.16b
+	WORD $0x4eaa1d85 // orr v5.16b, v12.16b, v10.16b
+	WORD $0x6ea8e4c9 // fcmgt v9.4s, v6.4s, v8.4s
+	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
+	WORD $0x6ea8e4ea // fcmgt v10.4s, v7.4s, v8.4s
+	WORD $0x6e671d0a // bsl v10.16b, v8.16b, v7.16b
+	WORD $0x6ea6e50b // fcmgt v11.4s, v8.4s, v6.4s
+	WORD $0x6e681ccb // bsl v11.16b, v6.16b, v8.16b
+	WORD $0x6ea7e50c // fcmgt v12.4s, v8.4s, v7.4s
+	WORD $0x6e681cec // bsl v12.16b, v7.16b, v8.16b
+	WORD $0x4ea91d66 // orr v6.16b, v11.16b, v9.16b
+	WORD $0x4eaa1d87 // orr v7.16b, v12.16b, v10.16b
+	JMP of4link
+
+of4scalar11:
 	WORD $0x6e28fc00 // fdiv v0.4s, v0.4s, v8.4s
 	WORD $0x6e28fc21 // fdiv v1.4s, v1.4s, v8.4s
 	WORD $0x6e28fc42 // fdiv v2.4s, v2.4s, v8.4s
@@ -62202,7 +62592,7 @@ of4scalar9:
 	WORD $0x6e28fce7 // fdiv v7.4s, v7.4s, v8.4s
 	JMP of4link
 
-of4scalar10:
+of4scalar12:
 	WORD $0x6e20fd00 // fdiv v0.4s, v8.4s, v0.4s
 	WORD $0x6e21fd01 // fdiv v1.4s, v8.4s, v1.4s
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
@@ -62259,6 +62649,10 @@ of1link:
 	BEQ of1vector10
 	CMP $11, R6
 	BEQ of1vector11
+	CMP $12, R6
+	BEQ of1vector12
+	CMP $13, R6
+	BEQ of1vector13
 
 of1vector0:
 	FLDPQ 0(R7), (F2, F3)
@@ -62296,23 +62690,27 @@ of1vector3numbers:
 	JMP of1link
 
 of1vector4:
+	PRFM 0(R7), PLDL1KEEP
+	JMP of1link
+
+of1vector5:
 	FLDPQ 0(R7), (F2, F3)
 	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
 	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
 	JMP of1link
 
-of1vector5:
+of1vector6:
 	FLDPQ 0(R7), (F2, F3)
 	WORD $0x4ea0d440 // fsub v0.4s, v2.4s, v0.4s
 	WORD $0x4ea1d461 // fsub v1.4s, v3.4s, v1.4s
 	JMP of1link
 
-of1vector6:
+of1vector7:
 	WORD $0x6e20dc00 // fmul v0.4s, v0.4s, v0.4s
 	WORD $0x6e21dc21 // fmul v1.4s, v1.4s, v1.4s
 	JMP of1link
 
-of1vector7:
+of1vector8:
 	WORD $0x6f00e402 // movi v2.2d, #0x0
 	FMOVD (R8)(R3), F3
 	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
@@ -62324,7 +62722,7 @@ of1vector7:
 	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
 	JMP of1link
 
-of1vector8:
+of1vector9:
 	FLDPQ 0(R7), (F2, F3)
 	WORD $0x4e22f404 // fmax v4.4s, v0.4s, v2.4s
 	WORD $0x4e24e484 // fcmeq v4.4s, v4.4s, v4.4s
@@ -62345,19 +62743,34 @@ of1vector8:
 	WORD $0x4ee51c41 // orn v1.16b, v2.16b, v5.16b
 	JMP of1link
 
-of1vector9:
+of1vector10:
+	FLDPQ 0(R7), (F2, F3)
+	WORD $0x6ea2e404 // fcmgt v4.4s, v0.4s, v2.4s
+	WORD $0x6e601c44 // bsl v4.16b, v2.16b, v0.16b
+	WORD $0x6ea3e422 // fcmgt v2.4s, v1.4s, v3.4s
+	WORD $0x6e611c62 // bsl v2.16b, v3.16b, v1.16b
+	FLDPQ 0(R7), (F3, F5)
+	WORD $0x6ea0e466 // fcmgt v6.4s, v3.4s, v0.4s
+	WORD $0x6e631c06 // bsl v6.16b, v0.16b, v3.16b
+	WORD $0x6ea1e4a3 // fcmgt v3.4s, v5.4s, v1.4s
+	WORD $0x6e651c23 // bsl v3.16b, v1.16b, v5.16b
+	WORD $0x4ea41cc0 // orr v0.16b, v6.16b, v4.16b
+	WORD $0x4ea21c61 // orr v1.16b, v3.16b, v2.16b
+	JMP of1link
+
+of1vector11:
 	FLDPQ 0(R7), (F2, F3)
 	WORD $0x6e22fc00 // fdiv v0.4s, v0.4s, v2.4s
 	WORD $0x6e23fc21 // fdiv v1.4s, v1.4s, v3.4s
 	JMP of1link
 
-of1vector10:
+of1vector12:
 	FLDPQ 0(R7), (F2, F3)
 	WORD $0x6e20fc40 // fdiv v0.4s, v2.4s, v0.4s
 	WORD $0x6e21fc61 // fdiv v1.4s, v3.4s, v1.4s
 	JMP of1link
 
-of1vector11:
+of1vector13:
 	WORD $0x6ea1f800 // fsqrt v0.4s, v0.4s
 	WORD $0x6ea1f821 // fsqrt v1.4s, v1.4s
 	JMP of1link
@@ -62370,16 +62783,18 @@ of1scalar:
 	BEQ of1scalar1
 	CMP $2, R6
 	BEQ of1scalar2
-	CMP $4, R6
-	BEQ of1scalar4
 	CMP $5, R6
 	BEQ of1scalar5
-	CMP $8, R6
-	BEQ of1scalar8
+	CMP $6, R6
+	BEQ of1scalar6
 	CMP $9, R6
 	BEQ of1scalar9
 	CMP $10, R6
 	BEQ of1scalar10
+	CMP $11, R6
+	BEQ of1scalar11
+	CMP $12, R6
+	BEQ of1scalar12
 
 of1scalar0:
 	WORD $0x6e22dc00 // fmul v0.4s, v0.4s, v2.4s
@@ -62396,17 +62811,17 @@ of1scalar2:
 	VMOV V2.B16, V1.B16
 	JMP of1link
 
-of1scalar4:
+of1scalar5:
 	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
 	WORD $0x4ea2d421 // fsub v1.4s, v1.4s, v2.4s
 	JMP of1link
 
-of1scalar5:
+of1scalar6:
 	WORD $0x4ea0d440 // fsub v0.4s, v2.4s, v0.4s
 	WORD $0x4ea1d441 // fsub v1.4s, v2.4s, v1.4s
 	JMP of1link
 
-of1scalar8:
+of1scalar9:
 	WORD $0x4e22f403 // fmax v3.4s, v0.4s, v2.4s
 	WORD $0x4e23e463 // fcmeq v3.4s, v3.4s, v3.4s
 	WORD $0x4e22f424 // fmax v4.4s, v1.4s, v2.4s
@@ -62425,12 +62840,25 @@ of1scalar8:
 	WORD $0x4ee41c41 // orn v1.16b, v2.16b, v4.16b
 	JMP of1link
 
-of1scalar9:
+of1scalar10:
+	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
+	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
+	WORD $0x6ea2e424 // fcmgt v4.4s, v1.4s, v2.4s
+	WORD $0x6e611c44 // bsl v4.16b, v2.16b, v1.16b
+	WORD $0x6ea0e445 // fcmgt v5.4s, v2.4s, v0.4s
+	WORD $0x6e621c05 // bsl v5.16b, v0.16b, v2.16b
+	WORD $0x6ea1e446 // fcmgt v6.4s, v2.4s, v1.4s
+	WORD $0x6e621c26 // bsl v6.16b, v1.16b, v2.16b
+	WORD $0x4ea31ca0 // orr v0.16b, v5.16b, v3.16b
+	WORD $0x4ea41cc1 // orr v1.16b, v6.16b, v4.16b
+	JMP of1link
+
+of1scalar11:
 	WORD $0x6e22fc00 // fdiv v0.4s, v0.4s, v2.4s
 	WORD $0x6e22fc21 // fdiv v1.4s, v1.4s, v2.4s
 	JMP of1link
 
-of1scalar10:
+of1scalar12:
 	WORD $0x6e20fc40 // fdiv v0.4s, v2.4s, v0.4s
 	WORD $0x6e21fc41 // fdiv v1.4s, v2.4s, v1.4s
 	JMP of1link

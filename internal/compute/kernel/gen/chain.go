@@ -50,6 +50,7 @@ func (s isa) linkCodes() []linkCode {
 		forward(VADDPS),
 		{each: func(a VecVirtual, x Op) { VMOVUPS(x, a) }},
 		{all: s.storeLink},
+		{all: s.prefetchLink},
 		forward(VSUBPS),
 		reversed(VSUBPS),
 		alone(func(a VecVirtual) { VMULPS(a, a, a) }),
@@ -61,6 +62,12 @@ func (s isa) linkCodes() []linkCode {
 			VMAXPS(x, a, a)
 			VANDPS(v, a, a)
 			VORPS(nan[0], a, a)
+		}},
+		{each: func(a VecVirtual, x Op) {
+			v := loaded(x)
+			VMINPS(a, v, v) // in both orders, so that the union of their bits has a NaN or a -0 of either operand
+			VMINPS(x, a, a)
+			VORPS(v, a, a)
 		}},
 		forward(VDIVPS),
 		reversed(VDIVPS),
@@ -77,6 +84,13 @@ func (s isa) storeLink(all bundle, at linkSite) {
 	Label(at.label + "numbers")
 	for i, a := range all {
 		VMOVUPS(a, at.floats.at(i*s.lanes(4)))
+	}
+}
+
+func (s isa) prefetchLink(all bundle, at linkSite) {
+	const line = 16 // elements
+	for i := 0; i < len(all)*s.lanes(4); i += line {
+		PREFETCHT0(at.floats.at(i))
 	}
 }
 

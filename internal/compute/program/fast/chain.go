@@ -26,6 +26,7 @@ var linkOps = map[program.Code][2]kernel.LinkOp{
 	program.Multiply: {kernel.LinkMultiply, kernel.LinkMultiply},
 	program.Divide:   {kernel.LinkDivide, kernel.LinkDivideInto},
 	program.Maximum:  {kernel.LinkGreatest, kernel.LinkGreatest},
+	program.Minimum:  {kernel.LinkLeast, kernel.LinkLeast},
 }
 
 // isLinkable reports whether an instruction can be a part of a chain.
@@ -98,12 +99,50 @@ func (p *pending) appendLinks(links []link, accumulator *value) []link {
 	return links
 }
 
-// runChain computes elements lo to hi.
-func runChain(w *Workspace, s *kernel.Scratch, chain []link, room []byte, lo, hi int) {
+// prefetchedFrom is the length of a loop from which its tensors may be absent from the caches.
+const prefetchedFrom = 4 * tileLen
+
+// addPrefetches lets the longest chain of a loop ask for the next tile of each tensor that the loop reads or writes in
+// order. A loop visits its tensors in bursts, which the processor's prefetcher does not run ahead of.
+func (l *loop) addPrefetches(code []*pending) {
+	longest := &l.code[0]
+	for i := range l.code {
+		if len(l.code[i].chain) > len(longest.chain) {
+			longest = &l.code[i]
+		}
+	}
+	if l.len < prefetchedFrom || longest.chain == nil {
+		return
+	}
+	var links []link
+	add := func(o operand) {
+		next := link{kernel.LinkPrefetch, o}
+		if o.memory != nil && o.size == 4 && !o.isScalar && !slices.Contains(links, next) {
+			links = append(links, next)
+		}
+	}
+	for _, p := range code {
+		if p.load == nil {
+			for _, arg := range p.args {
+				add(arg)
+			}
+		}
+		if p.fold == nil {
+			add(p.dst)
+		}
+	}
+	longest.chain = append(links, longest.chain...)
+}
+
+// runChain computes elements lo to hi of a loop with some length.
+func runChain(w *Workspace, s *kernel.Scratch, chain []link, room []byte, lo, hi, length int) {
 	links := s.Links(len(chain))
 	for i := range chain {
-		l := &chain[i]
-		links[i] = kernel.Link{Op: l.op, IsScalar: l.isScalar, X: l.of(w, room, lo, hi)}
+		l, ahead := &chain[i], 0
+		if l.op == kernel.LinkPrefetch {
+			ahead = min(hi-lo, length-hi)
+		}
+		links[i] = kernel.Link{Op: l.op, IsScalar: l.isScalar, X: l.of(w, room, lo+ahead, hi+ahead)}
 	}
 	kernel.Chain(links, hi-lo)
 }

@@ -36,11 +36,11 @@ func (c *compiler) nested(f *program.Function, args []view, results []*tensor) (
 	return tasksOf(steps), arena
 }
 
-// hasLoop reports whether an operation is or contains a While, and so may exceed a bound.
-func hasLoop(op *program.Op) bool {
+// HasLoop reports whether an operation is or contains a While, and so may exceed a bound.
+func HasLoop(op *program.Op) bool {
 	for _, body := range op.Bodies {
 		for i := range body.Ops {
-			if hasLoop(&body.Ops[i]) {
+			if HasLoop(&body.Ops[i]) {
 				return true
 			}
 		}
@@ -62,7 +62,7 @@ func (g *graph) conditional(op *program.Op, args []view) []view {
 		shared.len = max(shared.len, arena.len)
 		task.branches = append(task.branches, branch)
 	}
-	g.add(&node{task: task, args: args, results: append(tensors, shared), canFail: hasLoop(op)})
+	g.add(&node{task: task, args: args, results: append(tensors, shared), canFail: HasLoop(op)})
 	return results
 }
 
@@ -121,27 +121,12 @@ func (l *while) compileBody(c *compiler, f *program.Function, state []view, chan
 	}
 	outputs := g.own(pick(g.lower(f, inputs), changing))
 	steps := postpone(schedule(g.steps(outputs)))
-	lastRead, writers, mayReuse := lastReads(steps), map[*tensor]int{}, map[reuse]bool{}
-	for i, s := range steps {
-		for _, t := range s.writes {
-			writers[t] = i
-		}
-		for _, r := range s.reuses {
-			mayReuse[r] = true
-		}
+	current := make([]*tensor, len(changing))
+	for j, i := range changing {
+		current[j] = inputs[i].of
 	}
-
-	var copies assembly
-	for j, next := range outputs {
-		current, at := inputs[changing[j]].of, writers[next]
-		last, isRead := lastRead[current]
-		if !isRead || last < at || last == at && mayReuse[reuse{next, current}] {
-			next.placeIn(current, 0)
-		} else {
-			copies = append(copies, newTransfer(current.as(next.len), next.as(next.len)))
-			lastRead[next] = forever
-		}
-	}
+	lastRead := lastReads(steps)
+	copies := replace(current, outputs, steps, lastRead)
 	arena = c.newTensor(program.Uint8, 0)
 	placeAll(arena, steps, lastRead)
 
@@ -153,7 +138,32 @@ func (l *while) compileBody(c *compiler, f *program.Function, state []view, chan
 	return arena
 }
 
-// postpone moves those steps of a body to its end that could overwrite an operand which later steps still read, and
+// replace lets some results take the places of current tensors. A step writes its result there if nothing reads the
+// current elements later. The other results live until the end, where the returned copies must run.
+func replace(current, results []*tensor, steps []*step, lastRead map[*tensor]int) (copies assembly) {
+	writers, mayReuse := map[*tensor]int{}, map[reuse]bool{}
+	for i, s := range steps {
+		for _, t := range s.writes {
+			writers[t] = i
+		}
+		for _, r := range s.reuses {
+			mayReuse[r] = true
+		}
+	}
+	for j, next := range results {
+		at := writers[next]
+		last, isRead := lastRead[current[j]]
+		if !isRead || last < at || last == at && mayReuse[reuse{next, current[j]}] {
+			next.placeIn(current[j], 0)
+		} else {
+			copies = append(copies, newTransfer(current[j].as(next.len), next.as(next.len)))
+			lastRead[next] = forever
+		}
+	}
+	return copies
+}
+
+// postpone moves those steps of a function to its end that could overwrite an operand which later steps still read, and
 // whose results no step reads. They can then update the state in place.
 func postpone(steps []*step) []*step {
 	lastRead := lastReads(steps)

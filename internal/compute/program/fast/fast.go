@@ -14,7 +14,7 @@
 //   - Fusion (fuse.go) collects element-wise operations, random bits and reductions in loops over tiles (loop.go).
 //     Runs of arithmetic take one pass (chain.go), and cheap values are computed again instead of being stored.
 //   - Scheduling (schedule.go) and placement (memory.go) give each tensor an offset in one arena. A result overwrites
-//     an operand where it can, also the state of a While (control.go).
+//     an operand where it can, also the state of a While (control.go) and an input that it replaces.
 //   - Bundling (bundle.go) joins small independent loops, so that threads can share them.
 //
 // Threads divide the elements of a result, never a sum, and no simplification changes a bit.
@@ -50,6 +50,9 @@ type Options struct {
 	Intermediate []int
 	// Reported lists the outputs that a run passes to Workspace.Final, unless they have no elements.
 	Reported []int
+	// Replaces has an input of the same shape for some outputs, each input at most once. A run writes such an output
+	// over its input, and ignores the tensor that it is given for the output. It must not be reported.
+	Replaces map[int]int
 }
 
 // A compiler has what the graphs of a function and of its bodies share.
@@ -75,8 +78,13 @@ func Compile(f *program.Function, options Options) *Plan {
 		inputs[i] = c.newHome(shape, 1+i).as(shape.Dims...)
 	}
 	outputs := g.own(g.lower(f, inputs))
+	var replaced, replacing []*tensor
 	for i, t := range outputs {
-		t.placeIn(c.newHome(p.outputs[i], 1+len(inputs)+i), 0)
+		if input, ok := options.Replaces[i]; ok && t.len > 0 {
+			replaced, replacing = append(replaced, inputs[input].of), append(replacing, t)
+		} else {
+			t.placeIn(c.newHome(p.outputs[i], 1+len(inputs)+i), 0)
+		}
 		t.needsCanonicalNaNs = t.typ.IsFloat()
 	}
 	for _, i := range options.Intermediate {
@@ -84,13 +92,21 @@ func Compile(f *program.Function, options Options) *Plan {
 	}
 	arena := c.newHome(program.Uint8.Of(0), arenaHome)
 	steps := schedule(g.steps(outputs))
-	placeAll(arena, steps, lastReads(steps))
+	if len(replaced) > 0 {
+		steps = postpone(steps)
+	}
+	lastRead := lastReads(steps)
+	copies := replace(replaced, replacing, steps, lastRead)
+	placeAll(arena, steps, lastRead)
 	c.resolvePlaces()
 	steps = bundleSteps(steps)
 
 	reports := reportsAfter(steps, options.Reported, 1+len(inputs))
 	for _, s := range steps {
 		p.steps = append(appendWithCanonicalNaNs(p.steps, s), reports[s]...)
+	}
+	if len(copies) > 0 {
+		p.steps = append(p.steps, copies)
 	}
 	p.maxOperands = c.maxOperands
 	p.memory = Memory{Constants: c.constantBytes, Workspace: arena.len, Thread: c.threadBytes()}

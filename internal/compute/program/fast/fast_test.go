@@ -2,6 +2,7 @@ package fast
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
@@ -19,7 +20,7 @@ var (
 	arithmetic  = []program.Code{
 		program.Add, program.Multiply, program.Subtract, program.Divide, program.Maximum, program.Negate, program.Sqrt,
 		program.Select, program.Less, program.Broadcast, program.Transpose, program.Reshape, program.Slice,
-		program.Reverse, program.Reduce,
+		program.Reverse, program.Reduce, program.Minimum,
 	}
 )
 
@@ -51,6 +52,40 @@ func checkSeeds(t *testing.T, config programtest.Config, first, count uint64, te
 		if diff := differenceFromPlain(f, programtest.Inputs(seed, f, config), nil, other); diff != "" {
 			t.Fatalf("seed %d, kernels %s: %s", seed, kernel.Name(), diff)
 		}
+		if diff := differenceInPlace(f, programtest.Inputs(seed, f, config), other); diff != "" {
+			t.Fatalf("seed %d, kernels %s, in place: %s", seed, kernel.Name(), diff)
+		}
+	}
+}
+
+func TestAnOptimizerNeedsNoMemoryForTheStateThatItReplaces(t *testing.T) {
+	t.Parallel()
+	const length = prefetchedFrom + 1001
+	f := build(t, func(b *programtest.Builder) []program.Value {
+		weight, velocity, gradient := floats(b, length), floats(b, length), floats(b, length)
+		velocity = b.Apply(program.Add, velocity, b.Apply(program.Minimum, gradient, weight))
+		return list(b.Apply(program.Subtract, weight, velocity), velocity)
+	})
+	if diff := differenceInPlace(f, noise(f), make(backwardTeam, 3)); diff != "" {
+		t.Error(diff)
+	}
+	plan := Compile(f, Options{Replaces: map[int]int{0: 0, 1: 1}})
+	if bytes := plan.Memory().Workspace; bytes > 0 {
+		t.Errorf("the workspace has %d bytes", bytes)
+	}
+	isPrefetch := func(l link) bool { return l.op == kernel.LinkPrefetch }
+	if !slices.ContainsFunc(tasksOfType[*loop](plan.steps)[0].code[0].chain, isPrefetch) {
+		t.Error("the loop does not prefetch")
+	}
+}
+
+func TestTheGradientOfWideWeightsIsComputedAsItsTranspose(t *testing.T) {
+	t.Parallel()
+	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+		return list(matmul(b, b.Transpose(floats(b, 256, 260), 1, 0), floats(b, 256, 9)))
+	}))
+	if p := tasksOfType[*matrixProduct](plan.steps)[0]; p.m != 9 {
+		t.Errorf("the product has %d rows, want 9", p.m)
 	}
 }
 

@@ -85,6 +85,30 @@ func differenceOfPlan(plan *Plan, f *program.Function, inputs []program.Tensor, 
 	return ""
 }
 
+// differenceInPlace is differenceFromPlain for a plan in which as many outputs as possible replace inputs.
+func differenceInPlace(f *program.Function, inputs []program.Tensor, team kernel.Team) string {
+	want, err := plain.Run(f, inputs, nil)
+	if err != nil {
+		return "plain: " + err.Error()
+	}
+	options, outputs := Options{Replaces: map[int]int{}}, spoiledTensors(f.OutputShapes())
+	copies := make([]program.Tensor, len(inputs))
+	for i, input := range inputs {
+		copies[i] = input.Clone()
+		for k := range outputs {
+			if _, isTaken := options.Replaces[k]; !isTaken && outputs[k].Equal(input.Shape) {
+				options.Replaces[k], outputs[k] = i, copies[i]
+				break
+			}
+		}
+	}
+	plan := Compile(f, options)
+	if err := NewWorkspace(plan).Run(plan, copies, outputs, team, nil); err != nil {
+		return err.Error()
+	}
+	return programtest.Diff(outputs, want)
+}
+
 // build returns the function whose outputs a callback adds to a builder.
 func build(t testing.TB, outputs func(b *programtest.Builder) []program.Value) *program.Function {
 	t.Helper()

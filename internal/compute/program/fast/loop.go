@@ -101,7 +101,7 @@ func (l *loop) computeTile(w *Workspace, s *kernel.Scratch, room []byte, t, befo
 			x, y, z := in.args[0].of(w, room, lo, hi), in.args[1].of(w, room, lo, hi), in.args[2].of(w, room, lo, hi)
 			in.apply(in.dst.of(w, room, lo, hi), x, y, z)
 		case in.chain != nil:
-			runChain(w, s, in.chain, room, lo, hi)
+			runChain(w, s, in.chain, room, lo, hi, l.len)
 		case in.load != nil:
 			if !t.repeats(before, in.period) {
 				in.load.move(in.dst.of(w, room, lo, hi), -lo, w.bytes(in.args[0].memory), 0, lo, hi)

@@ -51,13 +51,15 @@ func compileGroup(g *group, owner *compiler) *step {
 		return nil
 	}
 	c.findChains()
+	c.step.reuses = c.reuses() // before an output gets a second instruction, which would hide the first
 	c.emitCanonicalization()
 	l := &loop{len: g.len}
 	l.chooseTiles(g, c.periods)
 	l.room = c.assignRegisters(min(l.tile, l.len))
 	l.code, l.cost = c.instructions(), elementCost(len(c.code))
+	l.addPrefetches(c.code)
 	owner.needRoom(tileRoom, l.room)
-	c.step.task, c.step.once, c.step.position, c.step.reuses = l, g.once, g.position, c.reuses()
+	c.step.task, c.step.once, c.step.position = l, g.once, g.position
 	return &c.step
 }
 

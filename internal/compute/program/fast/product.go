@@ -27,6 +27,9 @@ func (g *graph) dot(x, y view, axes *program.DotAxes, wanted []int) view {
 	if b.width() == 1 && a.width() > 1 && !a.transposed(a.sum).isContiguous() {
 		a, b = b, a // so that the lanes of a register run along the longer side
 	}
+	if len(wanted) == 0 && a.isBetterOnTheRight(b) {
+		a, b = b, a
+	}
 	left, rows := g.matrices(a, false)
 	right, cols := g.matrices(b, b.of.invariant && g.hoists)
 
@@ -41,6 +44,16 @@ func (g *graph) dot(x, y view, axes *program.DotAxes, wanted []int) view {
 	p.c = matrices{view: view{result, place.permuted(batch)}, stride: stride}
 	g.addTask(p, result, left.view, right.view)
 	return view{result, place}
+}
+
+// isBetterOnTheRight reports whether a product is faster as its transpose, even if its reader has to copy the result.
+// So it is for the gradient of weights with more outputs than inputs that are stored as [outputs, inputs]. kernel.Gemm
+// packs its right operand at no cost, but reads a left one at its stride unless the result is wide.
+func (f factor) isBetterOnTheRight(other factor) bool {
+	const leastTerms, wide = 256, 256
+	isAcrossSum := func(f factor) bool { return f.transposed(slices.Concat(f.sum, f.free)).isContiguous() }
+	return product(pick(f.dims, f.sum)) >= leastTerms && other.width() < wide && f.width() >= wide &&
+		isAcrossSum(f) && isAcrossSum(other)
 }
 
 // makes reports whether an axis of the result is a free axis of the factor.

@@ -60,8 +60,8 @@ func NewWorkspace(plans ...*Plan) *Workspace {
 }
 
 // Run computes the outputs of a plan from its inputs. It reads and writes the given tensors where they are. An output
-// must not share memory with an input or with another output. Run panics if a tensor has the wrong shape, or if the
-// workspace was not made for the plan.
+// must not share memory with an input or with another output, apart from Options.Replaces. Run panics if a tensor has
+// the wrong shape, or if the workspace was not made for the plan.
 //
 // team may be nil, and so may stop. Otherwise all threads call stop every few milliseconds, and once it has returned
 // true it must keep doing so. Run then returns plain.ErrStopped. The only other error is plain.ErrBound. After an
