@@ -45,6 +45,11 @@ type variable struct {
 
 func (v *variable) isWeight() bool { return v.Role == program.Trainable || v.Role == program.Weight }
 
+// isReadInPlace reports whether a step that changes the variable always reads it from the state's own memory.
+func (v *variable) isReadInPlace() bool {
+	return v.Shape.Type == program.Float32 && v.Role != program.Metric
+}
+
 // of returns the variable's part of a state.
 func (v *variable) of(s State) []float32 {
 	if v.isWeight() {

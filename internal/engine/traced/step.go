@@ -40,6 +40,10 @@ type Step struct {
 	shared  layout
 	carried int      // the bytes at the start of shared that the update reads
 	local   []layout // by variant
+
+	isInPlace []bool      // by variable, whether the update writes it where it is
+	replaces  map[int]int // of the update, as in fast.Options
+	precheck  *fast.Plan  // computes only the violations, before an update in place; may be nil
 }
 
 // An Exchange is the size of what a microbatch sends between two stages.
@@ -271,17 +275,35 @@ func (s *Step) measureMessages() error {
 	return nil
 }
 
+// compileUpdate lets the update write the variables in place, if nothing can fail once it has begun. That saves a copy
+// of the state, and most of the traffic to the memory. The assertions are then checked first, by a plan of their own.
 func (s *Step) compileUpdate() {
-	changing := *s.plan.Update.Function
-	changing.Outputs = nil
-	for i, value := range s.plan.Update.Function.Outputs {
-		if i >= len(s.keeps) || !s.keeps[i] {
-			changing.Outputs = append(changing.Outputs, value)
+	whole := s.plan.Update.Function
+	mayFail := len(s.program.guards) > 0 || slices.ContainsFunc(whole.Ops, func(op program.Op) bool {
+		return fast.HasLoop(&op)
+	})
+	changing, options := *whole, fast.Options{Replaces: map[int]int{}}
+	changing.Outputs, s.isInPlace = nil, make([]bool, len(s.keeps))
+	for i, value := range whole.Outputs {
+		if i < len(s.keeps) && s.keeps[i] {
+			continue
 		}
+		if i < len(s.keeps) && !mayFail && s.program.variables[i].isReadInPlace() {
+			if input := slices.Index(s.plan.Update.Args, divide.Slot{Index: i}); input >= 0 {
+				s.isInPlace[i], options.Replaces[len(changing.Outputs)] = true, input
+			}
+		}
+		changing.Outputs = append(changing.Outputs, value)
 	}
-	s.update = fast.Compile(&changing, fast.Options{})
+	s.update, s.replaces = fast.Compile(&changing, options), options.Replaces
 	s.results = newLayout(changing.OutputShapes())
 	for i := range changing.Outputs {
-		s.results.place(i)
+		if _, isInPlace := s.replaces[i]; !isInPlace {
+			s.results.place(i)
+		}
+	}
+	if len(s.replaces) > 0 && len(s.assertions) > 0 {
+		changing.Outputs = changing.Outputs[len(changing.Outputs)-len(s.assertions):]
+		s.precheck = fast.Compile(&changing, fast.Options{})
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/fast"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
 
@@ -62,16 +63,30 @@ func (u *Updater) update(s *Step, start Start, o Outcome, parallel ParallelFor) 
 	if u.Team != nil {
 		u.runner.Team = u.Team
 	}
-	if err := u.runner.run(s.update, operands(nil, s.plan.Update.Args, slots, nil), results); err != nil {
-		return nil, err
+	inputs := operands(nil, s.plan.Update.Args, slots, nil)
+	for output, input := range s.replaces {
+		results[output] = inputs[input]
 	}
-	if err := program.Violation(s.assertions, results); err != nil {
+	if s.precheck != nil {
+		if err := u.runChecked(s, s.precheck, inputs, results[len(results)-len(s.assertions):]); err != nil {
+			return nil, err
+		}
+	}
+	if err := u.runChecked(s, s.update, inputs, results); err != nil {
 		return nil, err
 	}
 	if isFlagged && s.spoilsWeights(results) {
 		return nil, errSpoiledWeights
 	}
 	return s.storeState(start, slots, results[:len(results)-len(s.assertions)], parallel), nil
+}
+
+// runChecked runs a plan whose last results are the violations of a step's assertions.
+func (u *Updater) runChecked(s *Step, plan *fast.Plan, inputs, results []program.Tensor) error {
+	if err := u.runner.run(plan, inputs, results); err != nil {
+		return err
+	}
+	return program.Violation(s.assertions, results)
 }
 
 // unpackTrailers sets the shared slots of the trailers. It adds in float64, in the order of the microbatches.
@@ -105,6 +120,9 @@ func (s *Step) storeState(start Start, slots, results []program.Tensor, parallel
 		if !s.keeps[i] {
 			next, results = results[0], results[1:]
 		} else if !isReplaced {
+			continue
+		}
+		if s.isInPlace[i] {
 			continue
 		}
 		if v.Shape.Type != program.Float32 || len(next.Data) < leastBytes {
