@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -119,6 +120,7 @@ func (b *bench) feed(ctx context.Context, t fedTrial) (w window, err error) {
 		})
 		if err == nil {
 			w.busy, err = m.shares()
+			harness.Progress("the window ends: %s", describe(w.full))
 		}
 		return err
 	})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/bench/cores"
+	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/job"
 )
 
@@ -36,11 +37,13 @@ func (m *model) measureGain(ctx context.Context, s side, rounds int) (string, er
 	if keepShare(j, m.machines) { // that spares the work of the other machines
 		c.Machines = 1
 	}
+	harness.Progress("measuring the gain from the cores")
 	r, err := cores.Measure(ctx, j, c)
 	if err != nil {
 		return "", fmt.Errorf("measuring the speedup from %d cores: %w", m.cores, err)
 	}
 	m.gain = max(1, r.Estimate(m.cores))
+	harness.Progress("the gain is %.2f", m.gain)
 	const text = "is %.2f times as fast as one thread, which takes %s: two threads gain %.2f, and the bound is %.2f"
 	return fmt.Sprintf(text, m.gain, short(r.OneThread), r.Measured(), r.Row(m.cores).Bound()), nil
 }

@@ -11,20 +11,21 @@ import (
 	"github.com/dlnode/dlnode/bench/internal/harness"
 )
 
-// Keras compares a Keras program on a cluster, with machines= and link=, and on one machine, without them. The program
-// calls dlnode.keras.fit, and only its first call is measured.
+// Keras compares a Python program on a cluster, with machines= and link=, and on one machine, without them. The program
+// calls dlnode.keras.fit or uses dlnode.torch.Cluster, and only its first call is measured.
 //
 // If its data is stored, Python has no part in the steps, and its jobs are measured as by Command. Otherwise the
 // program itself runs, on a further machine: see client.go.
 var Keras = harness.Command[Comparison]{
 	Name: "cluster-keras", Args: "PROGRAM",
-	Summary: "a Keras program, with its arguments in the same quotes, in the scale model (needs root)",
+	Summary: "a Keras or PyTorch program, with its arguments in the same quotes, in the scale model (needs root)",
 	Flags: func(flags *flag.FlagSet) harness.Measure[Comparison] {
 		k := &kerasComparer{comparer: comparer{mode: "window", oneFields: jobFile{}}}
 		k.comparer.flags(flags)
 		k.client.flags(flags)
-		flags.StringVar(&k.python, "python", "python3", "the `interpreter`, which has Keras")
+		flags.StringVar(&k.python, "python", "python3", "the `interpreter`, which has Keras or PyTorch")
 		flags.BoolVar(&k.exact, "exact", false, "the cluster has no machines= either")
+		flags.BoolFunc("together", "measure only the cluster", func(string) error { k.mode = "together"; return nil })
 		return k.compare
 	},
 }
@@ -77,6 +78,10 @@ func (k *kerasComparer) sides(ctx context.Context) (one, many side, err error) {
 		one, err = k.program.capture(ctx, k.dir, fitOptions{})
 		return one, one, err
 	}
+	if !k.hasBaseline() {
+		many, err = k.program.capture(ctx, k.dir, k.planning())
+		return many, many, err
+	}
 	var beside sync.WaitGroup
 	var oneErr error
 	beside.Go(func() { one, oneErr = k.program.capture(ctx, k.dir, fitOptions{}) })
@@ -104,15 +109,17 @@ func (k *kerasComparer) compareFed(ctx context.Context, one, many side) error {
 	k.describeSetting(manyJob)
 	k.note("%v.", k.client)
 
-	single := k.oneModel().copies(1)
-	w, err := k.feed(ctx, fedTrial{single, k.client, k.program, fitOptions{}, one.job})
-	if err != nil {
-		return fmt.Errorf("one machine: %w", err)
+	if k.hasBaseline() {
+		w, err := k.feed(ctx, fedTrial{k.oneModel().copies(1), k.client, k.program, fitOptions{}, one.job})
+		if err != nil {
+			return fmt.Errorf("one machine: %w", err)
+		}
+		k.note("One machine, global batch %d: %s. Busy: %s.", oneJob.Batch.Global, describe(w.full), w.busy)
+		k.result.Step.One = forSamples(w.step, oneJob, manyJob)
 	}
-	k.note("One machine, global batch %d: %s. Busy: %s.", oneJob.Batch.Global, describe(w.full), w.busy)
-	k.result.Step.One = forSamples(w.step, oneJob, manyJob)
 
-	if w, err = k.feed(ctx, fedTrial{k.model, k.client, k.program, k.planning(), many.job}); err != nil {
+	w, err := k.feed(ctx, fedTrial{k.model, k.client, k.program, k.planning(), many.job})
+	if err != nil {
 		return err
 	}
 	k.note("Cluster: %s. Busy: %s.", describe(w.full), w.busy)

@@ -21,7 +21,7 @@ import (
 //go:embed launch.py
 var launchScript string
 
-// A kerasProgram is a Python program that calls dlnode.keras.fit.
+// A kerasProgram is a Python program that calls dlnode.keras.fit, or uses dlnode.torch.Cluster.
 type kerasProgram struct {
 	python  string
 	argv    []string
@@ -29,7 +29,7 @@ type kerasProgram struct {
 	dlnode  harness.Program
 }
 
-// fitOptions are keyword arguments of fit, which are added to those of the program.
+// fitOptions are keyword arguments of fit or Cluster, which are added to those of the program.
 type fitOptions map[string]any
 
 // firstRun returns the directory of the first run of a program whose files are in dir.
@@ -50,7 +50,7 @@ func (p kerasProgram) command(dir string, options fitOptions, train string) (rig
 		return rig.Command{}, err
 	}
 	arguments := slices.Concat([]string{filepath.Join(p.sources, "python"), wrapper, string(text)}, p.argv)
-	c := harness.Python(p.python, "the Keras program", launchScript, arguments...)
+	c := harness.Python(p.python, "the program", launchScript, arguments...)
 	c.Log, c.Stdout = filepath.Join(dir, "python.log"), io.Discard
 	return c, nil
 }

@@ -1,8 +1,9 @@
-"""Runs a Keras program, and adds some arguments to its calls of `dlnode.keras.fit`.
+"""Runs a program, and adds some arguments to its calls of `dlnode.keras.fit` or `dlnode.torch.Cluster`.
 
     launch.py PACKAGES DLNODE OPTIONS PROGRAM [ARGUMENT...]
 
 PACKAGES is the directory with dlnode's package, DLNODE the program that it starts, and OPTIONS a JSON object.
+A program counts as one for PyTorch if its text names `dlnode.torch`.
 The variable BENCH_PYTHON_STRETCH slows `time.monotonic` by a factor, as the scale model slows the nodes' clocks.
 """
 
@@ -27,8 +28,10 @@ def main() -> None:
     packages, binary, options, *sys.argv = sys.argv[1:]
     sys.path[:0] = packages, str(Path(sys.argv[0]).parent)
     vars(importlib.import_module("dlnode"))["find_dlnode_bin"] = lambda: binary
-    front = importlib.import_module("dlnode.keras")
-    vars(front)["fit"] = functools.partial(front.fit, **json.loads(options))
+    uses_torch = "dlnode.torch" in Path(sys.argv[0]).read_text()
+    module, entry = ("dlnode.torch", "Cluster") if uses_torch else ("dlnode.keras", "fit")
+    front = vars(importlib.import_module(module))
+    front[entry] = functools.partial(front[entry], **json.loads(options))
     runpy.run_path(sys.argv[0], run_name="__main__")
 
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dlnode/dlnode/bench/internal/harness"
 	"github.com/dlnode/dlnode/bench/internal/table"
 	"github.com/dlnode/dlnode/internal/testutil/rig"
 )
@@ -55,6 +56,7 @@ func (m *meter) beginAfter(l *timeline, step uint64) (err error) {
 	if n := len(l.changes); m.began.IsZero() && n > 0 && l.changes[n-1].step >= step {
 		m.before, err = m.read()
 		m.began = time.Now()
+		harness.Progress("the window begins")
 	}
 	return err
 }
