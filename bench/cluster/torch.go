@@ -25,6 +25,7 @@ import (
 var peerFiles embed.FS
 
 // Torch measures a step of PyTorch's methods with peers/speed.py, for the example that has the job's name, with the job's global batch.
+// An example that has no job file is given by its name, and -batch.
 var Torch = harness.Command[Methods]{
 	Name: "cluster-torch", Args: "JOB", Summary: "a step of PyTorch's distributed methods on the same scale model (needs root)",
 	Flags: func(flags *flag.FlagSet) harness.Measure[Methods] {
@@ -33,12 +34,9 @@ var Torch = harness.Command[Methods]{
 		changes := setFlag(flags)
 		python := flags.String("python", "python3", "`interpreter` with torch and torchft")
 		args := flags.String("python-args", "", "further `arguments` of peers/speed.py")
+		batch := flags.Int("batch", 0, "`samples` of all machines in a step; JOB is then only a name, such as resnet18")
 		return func(ctx context.Context, env *harness.Env) (result Methods, err error) {
-			f, err := readJob(env.Args[0], changes)
-			if err != nil {
-				return result, err
-			}
-			j, err := f.parse()
+			j, err := torchJob(env.Args[0], changes, *batch)
 			if err := errors.Join(err, m.resolve()); err != nil {
 				return result, err
 			}
@@ -46,6 +44,20 @@ var Torch = harness.Command[Methods]{
 			return result, err
 		}
 	},
+}
+
+// torchJob returns the job in a file. If a batch is given, it returns a job with only that batch and a name.
+func torchJob(name string, changes jobFile, batch int) (*job.Job, error) {
+	if batch > 0 {
+		j := &job.Job{}
+		j.Name, j.Batch.Global = name, batch
+		return j, nil
+	}
+	f, err := readJob(name, changes)
+	if err != nil {
+		return nil, err
+	}
+	return f.parse()
 }
 
 // Methods is the result of Torch, and what speed.py writes.
@@ -108,6 +120,7 @@ func (r *Methods) measure(ctx context.Context, s *machines, j *job.Job, python s
 	if err := errors.Join(s.limit(), os.WriteFile(filepath.Join(s.dir, "limited"), nil, 0o644)); err != nil {
 		return err
 	}
+	harness.Progress("the window begins")
 	text, err := s.awaitFile(ctx, "result.json")
 	if err != nil {
 		return err

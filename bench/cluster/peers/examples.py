@@ -1,4 +1,7 @@
-"""Four of dlnode's examples in PyTorch: the model, optimizer and data of each job file in examples/."""
+"""Four of dlnode's examples in PyTorch: the model, optimizer and data of each job file in examples/.
+
+resnet18 is the network of training/torch_program.py instead, and has only random data.
+"""
 import collections
 import dataclasses
 import gzip
@@ -34,6 +37,12 @@ def cats_vs_dogs():
         layers += [nn.Conv2d(inputs, filters, 3), nn.ReLU(), nn.MaxPool2d(2)]
     net = nn.Sequential(*layers, nn.Flatten(), nn.Linear(128 * 7 * 7, 512), nn.ReLU(), nn.Linear(512, 1))
     return glorot(net).to(memory_format=torch.channels_last)
+
+
+def resnet18():
+    import torchvision  # only this example needs it
+
+    return torchvision.models.resnet18().to(memory_format=torch.channels_last)
 
 
 class Reviews(nn.Module):
@@ -145,6 +154,10 @@ def adam(net, rate):
     return torch.optim.Adam(net.parameters(), lr=rate, fused=True)
 
 
+def sgd(net, rate):
+    return torch.optim.SGD(net.parameters(), lr=rate, momentum=0.9, fused=True)
+
+
 def adamw(net, rate):
     groups = [
         dict(params=[p for p in net.parameters() if p.dim() > 1], weight_decay=0.1),
@@ -198,3 +211,7 @@ EXAMPLES = {
         score=cross_entropy, optimizer=adamw, schedule=cosine, clip_norm=1,
     ),
 }
+
+RESNET18 = Example(
+    resnet18, cross_entropy, lambda n: (images(n, 3, 224, 224), torch.randint(1000, (n,))), read=None, optimizer=sgd,
+)

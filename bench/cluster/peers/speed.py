@@ -3,11 +3,13 @@
 All methods are set up and warmed up first. Then the first node creates the file "ready" in the directory, all wait for the file
 "limited", which says that quotas and rates apply, and at the end the first node writes "result.json". Samples are random.
 
-The job must be named mnist-cnn, imdb-lstm, cats-vs-dogs or shakespeare. The method "apart" is the computation alone.
+The job must be named mnist-cnn, imdb-lstm, cats-vs-dogs, shakespeare or resnet18.
+The method "apart" is the computation alone.
 torchft 0.2.0 requires opentelemetry-sdk==1.39.* and opentelemetry-exporter-otlp-proto-http==1.39.*.
 """
 import argparse
 import contextlib
+import ctypes
 import datetime
 import json
 import os
@@ -21,10 +23,11 @@ from torch.distributed.algorithms.ddp_comm_hooks import default_hooks
 from torch.distributed.algorithms.model_averaging.averagers import PeriodicModelAverager
 
 import methods
-from examples import EXAMPLES
+from examples import EXAMPLES, RESNET18
 
 TIMEOUT = datetime.timedelta(hours=1)
 STORE_PORT, REPLICA_PORT, LIGHTHOUSE_PORT = 29500, 29501, 29502
+M_MMAP_THRESHOLD = -3  # of glibc's mallopt
 WARM_UP = 3  # steps; PowerSGD compresses from the third on
 
 
@@ -115,6 +118,19 @@ class DiLoCo(Method):
 METHODS = {"apart": Apart, "ddp": DDP, "fp16": FP16, "powersgd": PowerSGD, "local": LocalSGD, "diloco": DiLoCo}
 
 
+def warm_up(methods, is_brief):
+    """A brief warm-up has two samples in a step. Only its very last step has all, for PyTorch's kernels and memory."""
+    for method in methods:
+        samples = method.samples
+        if is_brief:
+            method.samples = [tensor[:2] for tensor in samples]
+        for _ in range(method.warm_up):
+            method.step()
+        method.samples = samples
+    if is_brief:
+        methods[-1].step()
+
+
 def measure(method):
     """Returns the seconds of a method's steps, as the mean of all nodes."""
     dist.barrier()
@@ -138,19 +154,25 @@ def main():
     parser.add_argument("--methods", nargs="+", choices=METHODS, default=list(METHODS))
     parser.add_argument("--local-steps", type=int, default=25)
     parser.add_argument("--rank", type=int, default=4, help="of PowerSGD's approximation")
+    parser.add_argument("--brief", type=int, metavar="STEPS", help="measure so many steps, after a cheap warm-up")
+    parser.add_argument("--lean", action="store_true", help="return large tensors to the system, which costs page faults")
     args = parser.parse_args()
-    example = next((example for name, example in EXAMPLES.items() if args.job.startswith(name)), None)
+    examples = {**EXAMPLES, "resnet18": RESNET18}
+    example = next((example for name, example in examples.items() if args.job.startswith(name)), None)
     if example is None or args.batch % args.nodes:
-        parser.error(f"the job's name must begin with one of {', '.join(EXAMPLES)}, and its batch be divisible by the machines")
+        parser.error(f"the job's name must begin with one of {', '.join(examples)}, and its batch be divisible by the machines")
 
+    if args.lean:
+        ctypes.CDLL(None).mallopt(M_MMAP_THRESHOLD, 16 << 20)
     torch.set_num_threads(1)
     torch.set_flush_denormal(True)
     torch.manual_seed(0)
     dist.init_process_group("gloo", f"tcp://{args.first_address}:{STORE_PORT}", TIMEOUT, args.nodes, args.node)
     chosen = {name: METHODS[name](example, args) for name in args.methods}
+    warm_up(list(chosen.values()), bool(args.brief))
     for method in chosen.values():
-        for _ in range(method.warm_up):
-            method.step()
+        if not isinstance(method, (LocalSGD, DiLoCo)):  # these need a whole period
+            method.steps = args.brief or method.steps
     dist.barrier()
     if args.node == 0:
         (args.directory / "ready").touch()
