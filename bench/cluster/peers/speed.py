@@ -155,7 +155,7 @@ def main():
     parser.add_argument("--local-steps", type=int, default=25)
     parser.add_argument("--rank", type=int, default=4, help="of PowerSGD's approximation")
     parser.add_argument("--brief", type=int, metavar="STEPS", help="measure so many steps, after a cheap warm-up")
-    parser.add_argument("--lean", action="store_true", help="return large tensors to the system, which costs page faults")
+    parser.add_argument("--lean", action="store_true", help="unmap freed tensors, which costs page faults")
     args = parser.parse_args()
     examples = {**EXAMPLES, "resnet18": RESNET18}
     example = next((example for name, example in examples.items() if args.job.startswith(name)), None)
