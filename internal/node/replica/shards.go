@@ -247,7 +247,8 @@ func (n *Node) saveUnconfirmed(now time.Time) {
 		n.copyState(source)
 	}
 	if sums, ok := n.waitingSums(); ok {
-		if n.verify(source, sums); n.over {
+		n.verify(source, sums)
+		if n.over {
 			return
 		}
 	}
