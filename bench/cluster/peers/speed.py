@@ -16,13 +16,13 @@ import os
 import pathlib
 import time
 
+import methods
 import torch
 from torch import distributed as dist
 from torch import nn
 from torch.distributed.algorithms.ddp_comm_hooks import default_hooks
 from torch.distributed.algorithms.model_averaging.averagers import PeriodicModelAverager
 
-import methods
 from examples import EXAMPLES, RESNET18
 
 TIMEOUT = datetime.timedelta(hours=1)
