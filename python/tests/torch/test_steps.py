@@ -328,7 +328,7 @@ def test_a_refusal_names_the_line_and_changes_nothing(name: str) -> None:
     with pytest.raises(TranslationError) as caught, Cluster() as cluster:
         next(cluster.train(lambda batch: part(own.step(batch)), batches(20)))
     assert f"test_steps.py:{number}" in str(caught.value)
-    assert cause in str(caught.value).partition("`: ")[2]
+    assert cause in str(caught.value).rpartition("`: ")[2]  # without the quoted line, which has the comment
     assert_same(own.state, before, tolerance=0)
     assert (obstacles.total, obstacles.losses, obstacles.sizes) == (0, [], [])
     assert all(parameter.grad is None and type(parameter) is nn.Parameter for parameter in own.model.parameters())
