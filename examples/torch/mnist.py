@@ -52,7 +52,8 @@ def step(batch: list[torch.Tensor]) -> torch.Tensor:
 @torch.no_grad()
 def count_correct(batch: list[torch.Tensor]) -> int:
     pixels, labels = batch
-    return (model(pixels / 255).argmax(1) == labels).sum().item()
+    correct: int = (model(pixels / 255).argmax(1) == labels).sum().item()
+    return correct
 
 
 with dlnode.torch.Cluster(hosts=arguments.hosts, nodes=arguments.nodes, dir=arguments.dir) as cluster:
