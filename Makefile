@@ -351,7 +351,7 @@ bin/.keras/installed: python/tests/requirements.txt .ci/lint/requirements.txt
 	touch $@
 
 # Without a cache of bytecode, each process that a test starts would compile Keras and its backend again.
-PYTEST_IN = PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python$(2)' \
+PYTEST_IN = PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python' \
 	PYTHONDONTWRITEBYTECODE= PYTHONPYCACHEPREFIX='$(CURDIR)/bin/.$(1)/bytecode' \
 	bin/.$(1)/bin/python -m pytest -q -p no:cacheprovider --disable-warnings
 PYTEST = $(call PYTEST_IN,keras)
@@ -405,14 +405,16 @@ bin/.torch/installed: python/tests/torch/requirements.txt
 torch: build bin/.torch/installed ## the part of keras with PyTorch: dlnode.torch, and Keras with that backend
 	KERAS_BACKEND=torch $(call PYTEST_IN,torch) python/tests/torch $(PYTESTFLAGS)
 
-# The oldest supported PyTorch, as in python/dlnode/torch/_cluster.py. It hides that of the environment.
-bin/.torch/oldest: bin/.torch/installed
-	bin/.torch/bin/pip install --quiet --disable-pip-version-check --no-compile --no-deps --upgrade --target $@ torch==2.11.0
+# The oldest supported PyTorch, as in python/dlnode/torch/_cluster.py. It needs other versions of those libraries.
+bin/.torch-oldest/installed: python/tests/torch/requirements.txt
+	python3 -m venv --clear $(@D)
+	sed 's/^torch==.*/torch==2.11.0/' $< >$(@D)/requirements.txt
+	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $(@D)/requirements.txt
 	touch $@
 
 .PHONY: torch-oldest
-torch-oldest: build bin/.torch/oldest ## torch with the oldest supported PyTorch
-	KERAS_BACKEND=torch $(call PYTEST_IN,torch,:$(CURDIR)/bin/.torch/oldest) python/tests/torch $(PYTESTFLAGS)
+torch-oldest: build bin/.torch-oldest/installed ## torch with the oldest supported PyTorch
+	KERAS_BACKEND=torch $(call PYTEST_IN,torch-oldest) python/tests/torch $(PYTESTFLAGS)
 
 # These tests fork, so they cannot share a process with JAX. Unlike in lint-scripts, mypy sees the types of NumPy here.
 .PHONY: sklearn
