@@ -99,9 +99,20 @@ def _padded(point: Tensor, size: int, padding: str, aligns: bool) -> Tensor:
     return torch.where(point <= 0, 0, torch.where(point >= size - 1, size - 1, point))  # without a gradient at the ends
 
 
+def _bilinear(input1: Tensor, input2: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
+    product = torch.einsum("...i,oij,...j->...o", input1, weight, input2)
+    return product if bias is None else product + bias
+
+
+def _softshrink(input: Tensor, lambd: float = 0.5) -> Tensor:
+    return torch.where(input.abs() > lambd, input - input.sign() * lambd, input * 0)
+
+
 COMPOSITES: dict[Any, Callable[..., Tensor]] = {
+    functional.bilinear: _bilinear,
     functional.embedding_bag: _embedding_bag,
     functional.grid_sample: _grid_sample,
     functional.pdist: _pdist,
     functional.rrelu: _rrelu,
+    functional.softshrink: _softshrink,
 }
