@@ -307,5 +307,5 @@ def test_a_step_that_disagrees_with_keras_is_refused(monkeypatch: pytest.MonkeyP
 def test_another_backend_is_told_which_would_work(monkeypatch: pytest.MonkeyPatch) -> None:
     model, arguments = seeded()
     monkeypatch.setattr("dlnode.keras._choice.can_trace", lambda: False)
-    with pytest.raises(TranslationError, match=r"(?s)Gate.*KERAS_BACKEND=jax"):
+    with pytest.raises(TranslationError, match=r"(?s)Gate.*KERAS_BACKEND to jax, tensorflow or torch"):
         fit(model, **arguments)
