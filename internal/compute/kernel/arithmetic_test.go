@@ -136,8 +136,9 @@ func TestElementwiseFunctionsAndRowsAllocateNothing(t *testing.T) {
 	var s Scratch
 	all = append(all, namedCall{"Chain", func() {
 		links := s.Links(2)
-		links[0], links[1] = Link{LinkLoad, true, memoryOf(x)}, Link{LinkStore, false, memoryOf(dst)}
-		Chain(links, n)
+		links[0] = Link{Op: LinkLoad, IsScalar: true, X: memoryOf(x)}
+		links[1] = Link{Op: LinkStore, X: memoryOf(dst)}
+		Chain(links, n, Cycle{})
 	}})
 	all = append(all, namedCall{"RandomWords", func() { RandomWords(to, rng.OfKey(1, 2), 3, 4, 5) }})
 	for _, f := range floatFunctions(3) {

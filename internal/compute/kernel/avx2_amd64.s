@@ -38483,9 +38483,9 @@ DATA randomBlocksAVX2<>+16(SB)/8, $0x0000000000000001
 DATA randomBlocksAVX2<>+24(SB)/8, $0x0000000000000003
 GLOBL randomBlocksAVX2<>(SB), RODATA|NOPTR, $32
 
-// func chainVec256(links *Link, count int, lo int, hi int)
-// Requires: AVX, AVX2, MMX+
-TEXT ·chainVec256(SB), $0-32
+// func chainVec256(links *Link, count int, lo int, hi int, period int, phase int)
+// Requires: AVX, AVX2, CMOV, MMX+
+TEXT ·chainVec256(SB), $0-48
 	MOVQ   links+0(FP), AX
 	MOVQ   count+8(FP), CX
 	IMUL3Q $0x20, CX, CX
@@ -38493,6 +38493,8 @@ TEXT ·chainVec256(SB), $0-32
 	MOVQ   lo+16(FP), DX
 	MOVQ   hi+24(FP), BX
 	SUBQ   DX, BX
+	MOVQ   period+32(FP), SI
+	MOVQ   phase+40(FP), DI
 
 of12:
 	CMPQ   BX, $0x00000060
@@ -38509,90 +38511,104 @@ of12:
 	VXORPS Y9, Y9, Y9
 	VXORPS Y10, Y10, Y10
 	VXORPS Y11, Y11, Y11
-	MOVQ   AX, SI
+	MOVQ   AX, R8
 
 of12link:
-	CMPQ    SI, CX
+	CMPQ    R8, CX
 	JEQ     of12end
-	MOVBLZX (SI), R8
-	MOVBLZX 1(SI), R9
-	MOVQ    8(SI), DI
-	ADDQ    $0x20, SI
-	TESTQ   R9, R9
+	MOVBLZX (R8), R10
+	MOVBLZX 1(R8), R11
+	MOVQ    8(R8), R9
+	ADDQ    $0x20, R8
+	TESTQ   R11, R11
 	JNZ     of12scalar
-	LEAQ    (DI)(DX*4), R9
-	CMPQ    R8, $0x00
+	MOVBLZX -30(R8), R11
+	MOVQ    DX, R12
+	TESTQ   R11, R11
+	CMOVQNE DI, R12
+	LEAQ    (R9)(R12*4), R11
+	CMPQ    R10, $0x00
 	JEQ     of12vector0
-	CMPQ    R8, $0x01
+	CMPQ    R10, $0x01
 	JEQ     of12vector1
-	CMPQ    R8, $0x02
+	CMPQ    R10, $0x02
 	JEQ     of12vector2
-	CMPQ    R8, $0x03
+	CMPQ    R10, $0x03
 	JEQ     of12vector3
-	CMPQ    R8, $0x04
+	CMPQ    R10, $0x04
 	JEQ     of12vector4
-	CMPQ    R8, $0x05
+	CMPQ    R10, $0x05
 	JEQ     of12vector5
-	CMPQ    R8, $0x06
+	CMPQ    R10, $0x06
 	JEQ     of12vector6
-	CMPQ    R8, $0x07
+	CMPQ    R10, $0x07
 	JEQ     of12vector7
-	CMPQ    R8, $0x08
+	CMPQ    R10, $0x08
 	JEQ     of12vector8
-	CMPQ    R8, $0x09
+	CMPQ    R10, $0x09
 	JEQ     of12vector9
-	CMPQ    R8, $0x0a
+	CMPQ    R10, $0x0a
 	JEQ     of12vector10
-	CMPQ    R8, $0x0b
+	CMPQ    R10, $0x0b
 	JEQ     of12vector11
-	CMPQ    R8, $0x0c
+	CMPQ    R10, $0x0c
 	JEQ     of12vector12
-	CMPQ    R8, $0x0d
+	CMPQ    R10, $0x0d
 	JEQ     of12vector13
+	CMPQ    R10, $0x0e
+	JEQ     of12vector14
+	CMPQ    R10, $0x0f
+	JEQ     of12vector15
+	CMPQ    R10, $0x10
+	JEQ     of12vector16
+	CMPQ    R10, $0x11
+	JEQ     of12vector17
+	CMPQ    R10, $0x12
+	JEQ     of12vector18
 
 of12vector0:
-	VMULPS (R9), Y0, Y0
-	VMULPS 32(R9), Y1, Y1
-	VMULPS 64(R9), Y2, Y2
-	VMULPS 96(R9), Y3, Y3
-	VMULPS 128(R9), Y4, Y4
-	VMULPS 160(R9), Y5, Y5
-	VMULPS 192(R9), Y6, Y6
-	VMULPS 224(R9), Y7, Y7
-	VMULPS 256(R9), Y8, Y8
-	VMULPS 288(R9), Y9, Y9
-	VMULPS 320(R9), Y10, Y10
-	VMULPS 352(R9), Y11, Y11
+	VMULPS (R11), Y0, Y0
+	VMULPS 32(R11), Y1, Y1
+	VMULPS 64(R11), Y2, Y2
+	VMULPS 96(R11), Y3, Y3
+	VMULPS 128(R11), Y4, Y4
+	VMULPS 160(R11), Y5, Y5
+	VMULPS 192(R11), Y6, Y6
+	VMULPS 224(R11), Y7, Y7
+	VMULPS 256(R11), Y8, Y8
+	VMULPS 288(R11), Y9, Y9
+	VMULPS 320(R11), Y10, Y10
+	VMULPS 352(R11), Y11, Y11
 	JMP    of12link
 
 of12vector1:
-	VADDPS (R9), Y0, Y0
-	VADDPS 32(R9), Y1, Y1
-	VADDPS 64(R9), Y2, Y2
-	VADDPS 96(R9), Y3, Y3
-	VADDPS 128(R9), Y4, Y4
-	VADDPS 160(R9), Y5, Y5
-	VADDPS 192(R9), Y6, Y6
-	VADDPS 224(R9), Y7, Y7
-	VADDPS 256(R9), Y8, Y8
-	VADDPS 288(R9), Y9, Y9
-	VADDPS 320(R9), Y10, Y10
-	VADDPS 352(R9), Y11, Y11
+	VADDPS (R11), Y0, Y0
+	VADDPS 32(R11), Y1, Y1
+	VADDPS 64(R11), Y2, Y2
+	VADDPS 96(R11), Y3, Y3
+	VADDPS 128(R11), Y4, Y4
+	VADDPS 160(R11), Y5, Y5
+	VADDPS 192(R11), Y6, Y6
+	VADDPS 224(R11), Y7, Y7
+	VADDPS 256(R11), Y8, Y8
+	VADDPS 288(R11), Y9, Y9
+	VADDPS 320(R11), Y10, Y10
+	VADDPS 352(R11), Y11, Y11
 	JMP    of12link
 
 of12vector2:
-	VMOVUPS (R9), Y0
-	VMOVUPS 32(R9), Y1
-	VMOVUPS 64(R9), Y2
-	VMOVUPS 96(R9), Y3
-	VMOVUPS 128(R9), Y4
-	VMOVUPS 160(R9), Y5
-	VMOVUPS 192(R9), Y6
-	VMOVUPS 224(R9), Y7
-	VMOVUPS 256(R9), Y8
-	VMOVUPS 288(R9), Y9
-	VMOVUPS 320(R9), Y10
-	VMOVUPS 352(R9), Y11
+	VMOVUPS (R11), Y0
+	VMOVUPS 32(R11), Y1
+	VMOVUPS 64(R11), Y2
+	VMOVUPS 96(R11), Y3
+	VMOVUPS 128(R11), Y4
+	VMOVUPS 160(R11), Y5
+	VMOVUPS 192(R11), Y6
+	VMOVUPS 224(R11), Y7
+	VMOVUPS 256(R11), Y8
+	VMOVUPS 288(R11), Y9
+	VMOVUPS 320(R11), Y10
+	VMOVUPS 352(R11), Y11
 	JMP     of12link
 
 of12vector3:
@@ -38636,72 +38652,188 @@ of12vector3:
 	VBLENDVPS    Y13, Y12, Y11, Y11
 
 of12vector3numbers:
-	VMOVUPS Y0, (R9)
-	VMOVUPS Y1, 32(R9)
-	VMOVUPS Y2, 64(R9)
-	VMOVUPS Y3, 96(R9)
-	VMOVUPS Y4, 128(R9)
-	VMOVUPS Y5, 160(R9)
-	VMOVUPS Y6, 192(R9)
-	VMOVUPS Y7, 224(R9)
-	VMOVUPS Y8, 256(R9)
-	VMOVUPS Y9, 288(R9)
-	VMOVUPS Y10, 320(R9)
-	VMOVUPS Y11, 352(R9)
+	VMOVUPS Y0, (R11)
+	VMOVUPS Y1, 32(R11)
+	VMOVUPS Y2, 64(R11)
+	VMOVUPS Y3, 96(R11)
+	VMOVUPS Y4, 128(R11)
+	VMOVUPS Y5, 160(R11)
+	VMOVUPS Y6, 192(R11)
+	VMOVUPS Y7, 224(R11)
+	VMOVUPS Y8, 256(R11)
+	VMOVUPS Y9, 288(R11)
+	VMOVUPS Y10, 320(R11)
+	VMOVUPS Y11, 352(R11)
 	JMP     of12link
 
 of12vector4:
-	PREFETCHT0 (R9)
-	PREFETCHT0 64(R9)
-	PREFETCHT0 128(R9)
-	PREFETCHT0 192(R9)
-	PREFETCHT0 256(R9)
-	PREFETCHT0 320(R9)
+	PREFETCHT0 (R11)
+	PREFETCHT0 64(R11)
+	PREFETCHT0 128(R11)
+	PREFETCHT0 192(R11)
+	PREFETCHT0 256(R11)
+	PREFETCHT0 320(R11)
 	JMP        of12link
 
 of12vector5:
-	VSUBPS (R9), Y0, Y0
-	VSUBPS 32(R9), Y1, Y1
-	VSUBPS 64(R9), Y2, Y2
-	VSUBPS 96(R9), Y3, Y3
-	VSUBPS 128(R9), Y4, Y4
-	VSUBPS 160(R9), Y5, Y5
-	VSUBPS 192(R9), Y6, Y6
-	VSUBPS 224(R9), Y7, Y7
-	VSUBPS 256(R9), Y8, Y8
-	VSUBPS 288(R9), Y9, Y9
-	VSUBPS 320(R9), Y10, Y10
-	VSUBPS 352(R9), Y11, Y11
+	VSUBPS (R11), Y0, Y0
+	VSUBPS 32(R11), Y1, Y1
+	VSUBPS 64(R11), Y2, Y2
+	VSUBPS 96(R11), Y3, Y3
+	VSUBPS 128(R11), Y4, Y4
+	VSUBPS 160(R11), Y5, Y5
+	VSUBPS 192(R11), Y6, Y6
+	VSUBPS 224(R11), Y7, Y7
+	VSUBPS 256(R11), Y8, Y8
+	VSUBPS 288(R11), Y9, Y9
+	VSUBPS 320(R11), Y10, Y10
+	VSUBPS 352(R11), Y11, Y11
 	JMP    of12link
 
 of12vector6:
-	VMOVUPS (R9), Y12
+	VMOVUPS (R11), Y12
 	VSUBPS  Y0, Y12, Y0
-	VMOVUPS 32(R9), Y12
+	VMOVUPS 32(R11), Y12
 	VSUBPS  Y1, Y12, Y1
-	VMOVUPS 64(R9), Y12
+	VMOVUPS 64(R11), Y12
 	VSUBPS  Y2, Y12, Y2
-	VMOVUPS 96(R9), Y12
+	VMOVUPS 96(R11), Y12
 	VSUBPS  Y3, Y12, Y3
-	VMOVUPS 128(R9), Y12
+	VMOVUPS 128(R11), Y12
 	VSUBPS  Y4, Y12, Y4
-	VMOVUPS 160(R9), Y12
+	VMOVUPS 160(R11), Y12
 	VSUBPS  Y5, Y12, Y5
-	VMOVUPS 192(R9), Y12
+	VMOVUPS 192(R11), Y12
 	VSUBPS  Y6, Y12, Y6
-	VMOVUPS 224(R9), Y12
+	VMOVUPS 224(R11), Y12
 	VSUBPS  Y7, Y12, Y7
-	VMOVUPS 256(R9), Y12
+	VMOVUPS 256(R11), Y12
 	VSUBPS  Y8, Y12, Y8
-	VMOVUPS 288(R9), Y12
+	VMOVUPS 288(R11), Y12
 	VSUBPS  Y9, Y12, Y9
-	VMOVUPS 320(R9), Y12
+	VMOVUPS 320(R11), Y12
 	VSUBPS  Y10, Y12, Y10
-	VMOVUPS 352(R9), Y12
+	VMOVUPS 352(R11), Y12
 	VSUBPS  Y11, Y12, Y11
 	JMP     of12link
 
 of12vector7:
+	VBROADCASTSS -28(R8), Y12
+	VMAXPS       Y0, Y12, Y0
+	VMAXPS       Y1, Y12, Y1
+	VMAXPS       Y2, Y12, Y2
+	VMAXPS       Y3, Y12, Y3
+	VMAXPS       Y4, Y12, Y4
+	VMAXPS       Y5, Y12, Y5
+	VMAXPS       Y6, Y12, Y6
+	VMAXPS       Y7, Y12, Y7
+	VMAXPS       Y8, Y12, Y8
+	VMAXPS       Y9, Y12, Y9
+	VMAXPS       Y10, Y12, Y10
+	VMAXPS       Y11, Y12, Y11
+	JMP          of12link
+
+of12vector8:
+	VBROADCASTSS -28(R8), Y12
+	VMINPS       Y0, Y12, Y0
+	VMINPS       Y1, Y12, Y1
+	VMINPS       Y2, Y12, Y2
+	VMINPS       Y3, Y12, Y3
+	VMINPS       Y4, Y12, Y4
+	VMINPS       Y5, Y12, Y5
+	VMINPS       Y6, Y12, Y6
+	VMINPS       Y7, Y12, Y7
+	VMINPS       Y8, Y12, Y8
+	VMINPS       Y9, Y12, Y9
+	VMINPS       Y10, Y12, Y10
+	VMINPS       Y11, Y12, Y11
+	JMP          of12link
+
+of12vector9:
+	VBROADCASTSS -28(R8), Y12
+	VCMPPS       $0x1e, Y12, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	VCMPPS       $0x1e, Y12, Y1, Y1
+	VANDPS       32(R11), Y1, Y1
+	VCMPPS       $0x1e, Y12, Y2, Y2
+	VANDPS       64(R11), Y2, Y2
+	VCMPPS       $0x1e, Y12, Y3, Y3
+	VANDPS       96(R11), Y3, Y3
+	VCMPPS       $0x1e, Y12, Y4, Y4
+	VANDPS       128(R11), Y4, Y4
+	VCMPPS       $0x1e, Y12, Y5, Y5
+	VANDPS       160(R11), Y5, Y5
+	VCMPPS       $0x1e, Y12, Y6, Y6
+	VANDPS       192(R11), Y6, Y6
+	VCMPPS       $0x1e, Y12, Y7, Y7
+	VANDPS       224(R11), Y7, Y7
+	VCMPPS       $0x1e, Y12, Y8, Y8
+	VANDPS       256(R11), Y8, Y8
+	VCMPPS       $0x1e, Y12, Y9, Y9
+	VANDPS       288(R11), Y9, Y9
+	VCMPPS       $0x1e, Y12, Y10, Y10
+	VANDPS       320(R11), Y10, Y10
+	VCMPPS       $0x1e, Y12, Y11, Y11
+	VANDPS       352(R11), Y11, Y11
+	JMP          of12link
+
+of12vector10:
+	VBROADCASTSS -28(R8), Y12
+	VCMPPS       $0x11, Y12, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	VCMPPS       $0x11, Y12, Y1, Y1
+	VANDPS       32(R11), Y1, Y1
+	VCMPPS       $0x11, Y12, Y2, Y2
+	VANDPS       64(R11), Y2, Y2
+	VCMPPS       $0x11, Y12, Y3, Y3
+	VANDPS       96(R11), Y3, Y3
+	VCMPPS       $0x11, Y12, Y4, Y4
+	VANDPS       128(R11), Y4, Y4
+	VCMPPS       $0x11, Y12, Y5, Y5
+	VANDPS       160(R11), Y5, Y5
+	VCMPPS       $0x11, Y12, Y6, Y6
+	VANDPS       192(R11), Y6, Y6
+	VCMPPS       $0x11, Y12, Y7, Y7
+	VANDPS       224(R11), Y7, Y7
+	VCMPPS       $0x11, Y12, Y8, Y8
+	VANDPS       256(R11), Y8, Y8
+	VCMPPS       $0x11, Y12, Y9, Y9
+	VANDPS       288(R11), Y9, Y9
+	VCMPPS       $0x11, Y12, Y10, Y10
+	VANDPS       320(R11), Y10, Y10
+	VCMPPS       $0x11, Y12, Y11, Y11
+	VANDPS       352(R11), Y11, Y11
+	JMP          of12link
+
+of12vector11:
+	VBROADCASTSS -28(R8), Y12
+	VCMPPS       $0x06, Y12, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	VCMPPS       $0x06, Y12, Y1, Y1
+	VANDPS       32(R11), Y1, Y1
+	VCMPPS       $0x06, Y12, Y2, Y2
+	VANDPS       64(R11), Y2, Y2
+	VCMPPS       $0x06, Y12, Y3, Y3
+	VANDPS       96(R11), Y3, Y3
+	VCMPPS       $0x06, Y12, Y4, Y4
+	VANDPS       128(R11), Y4, Y4
+	VCMPPS       $0x06, Y12, Y5, Y5
+	VANDPS       160(R11), Y5, Y5
+	VCMPPS       $0x06, Y12, Y6, Y6
+	VANDPS       192(R11), Y6, Y6
+	VCMPPS       $0x06, Y12, Y7, Y7
+	VANDPS       224(R11), Y7, Y7
+	VCMPPS       $0x06, Y12, Y8, Y8
+	VANDPS       256(R11), Y8, Y8
+	VCMPPS       $0x06, Y12, Y9, Y9
+	VANDPS       288(R11), Y9, Y9
+	VCMPPS       $0x06, Y12, Y10, Y10
+	VANDPS       320(R11), Y10, Y10
+	VCMPPS       $0x06, Y12, Y11, Y11
+	VANDPS       352(R11), Y11, Y11
+	JMP          of12link
+
+of12vector12:
 	VMULPS Y0, Y0, Y0
 	VMULPS Y1, Y1, Y1
 	VMULPS Y2, Y2, Y2
@@ -38716,215 +38848,215 @@ of12vector7:
 	VMULPS Y11, Y11, Y11
 	JMP    of12link
 
-of12vector8:
+of12vector13:
 	VXORPS    Y12, Y12, Y12
-	VPMOVZXBD (DI)(DX*1), Y13
+	VPMOVZXBD (R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y0, Y13, Y0
-	VPMOVZXBD 8(DI)(DX*1), Y13
+	VPMOVZXBD 8(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y1, Y13, Y1
-	VPMOVZXBD 16(DI)(DX*1), Y13
+	VPMOVZXBD 16(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y2, Y13, Y2
-	VPMOVZXBD 24(DI)(DX*1), Y13
+	VPMOVZXBD 24(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y3, Y13, Y3
-	VPMOVZXBD 32(DI)(DX*1), Y13
+	VPMOVZXBD 32(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y4, Y13, Y4
-	VPMOVZXBD 40(DI)(DX*1), Y13
+	VPMOVZXBD 40(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y5, Y13, Y5
-	VPMOVZXBD 48(DI)(DX*1), Y13
+	VPMOVZXBD 48(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y6, Y13, Y6
-	VPMOVZXBD 56(DI)(DX*1), Y13
+	VPMOVZXBD 56(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y7, Y13, Y7
-	VPMOVZXBD 64(DI)(DX*1), Y13
+	VPMOVZXBD 64(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y8, Y13, Y8
-	VPMOVZXBD 72(DI)(DX*1), Y13
+	VPMOVZXBD 72(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y9, Y13, Y9
-	VPMOVZXBD 80(DI)(DX*1), Y13
+	VPMOVZXBD 80(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y13
 	VANDNPS   Y10, Y13, Y10
-	VPMOVZXBD 88(DI)(DX*1), Y13
+	VPMOVZXBD 88(R9)(DX*1), Y13
 	VPCMPEQD  Y12, Y13, Y12
 	VANDNPS   Y11, Y12, Y11
 	JMP       of12link
 
-of12vector9:
-	VMOVUPS (R9), Y12
+of12vector14:
+	VMOVUPS (R11), Y12
 	VCMPPS  $0x03, Y12, Y0, Y13
 	VMAXPS  Y0, Y12, Y12
-	VMAXPS  (R9), Y0, Y0
+	VMAXPS  (R11), Y0, Y0
 	VANDPS  Y12, Y0, Y0
 	VORPS   Y13, Y0, Y0
-	VMOVUPS 32(R9), Y12
+	VMOVUPS 32(R11), Y12
 	VCMPPS  $0x03, Y12, Y1, Y13
 	VMAXPS  Y1, Y12, Y12
-	VMAXPS  32(R9), Y1, Y1
+	VMAXPS  32(R11), Y1, Y1
 	VANDPS  Y12, Y1, Y1
 	VORPS   Y13, Y1, Y1
-	VMOVUPS 64(R9), Y12
+	VMOVUPS 64(R11), Y12
 	VCMPPS  $0x03, Y12, Y2, Y13
 	VMAXPS  Y2, Y12, Y12
-	VMAXPS  64(R9), Y2, Y2
+	VMAXPS  64(R11), Y2, Y2
 	VANDPS  Y12, Y2, Y2
 	VORPS   Y13, Y2, Y2
-	VMOVUPS 96(R9), Y12
+	VMOVUPS 96(R11), Y12
 	VCMPPS  $0x03, Y12, Y3, Y13
 	VMAXPS  Y3, Y12, Y12
-	VMAXPS  96(R9), Y3, Y3
+	VMAXPS  96(R11), Y3, Y3
 	VANDPS  Y12, Y3, Y3
 	VORPS   Y13, Y3, Y3
-	VMOVUPS 128(R9), Y12
+	VMOVUPS 128(R11), Y12
 	VCMPPS  $0x03, Y12, Y4, Y13
 	VMAXPS  Y4, Y12, Y12
-	VMAXPS  128(R9), Y4, Y4
+	VMAXPS  128(R11), Y4, Y4
 	VANDPS  Y12, Y4, Y4
 	VORPS   Y13, Y4, Y4
-	VMOVUPS 160(R9), Y12
+	VMOVUPS 160(R11), Y12
 	VCMPPS  $0x03, Y12, Y5, Y13
 	VMAXPS  Y5, Y12, Y12
-	VMAXPS  160(R9), Y5, Y5
+	VMAXPS  160(R11), Y5, Y5
 	VANDPS  Y12, Y5, Y5
 	VORPS   Y13, Y5, Y5
-	VMOVUPS 192(R9), Y12
+	VMOVUPS 192(R11), Y12
 	VCMPPS  $0x03, Y12, Y6, Y13
 	VMAXPS  Y6, Y12, Y12
-	VMAXPS  192(R9), Y6, Y6
+	VMAXPS  192(R11), Y6, Y6
 	VANDPS  Y12, Y6, Y6
 	VORPS   Y13, Y6, Y6
-	VMOVUPS 224(R9), Y12
+	VMOVUPS 224(R11), Y12
 	VCMPPS  $0x03, Y12, Y7, Y13
 	VMAXPS  Y7, Y12, Y12
-	VMAXPS  224(R9), Y7, Y7
+	VMAXPS  224(R11), Y7, Y7
 	VANDPS  Y12, Y7, Y7
 	VORPS   Y13, Y7, Y7
-	VMOVUPS 256(R9), Y12
+	VMOVUPS 256(R11), Y12
 	VCMPPS  $0x03, Y12, Y8, Y13
 	VMAXPS  Y8, Y12, Y12
-	VMAXPS  256(R9), Y8, Y8
+	VMAXPS  256(R11), Y8, Y8
 	VANDPS  Y12, Y8, Y8
 	VORPS   Y13, Y8, Y8
-	VMOVUPS 288(R9), Y12
+	VMOVUPS 288(R11), Y12
 	VCMPPS  $0x03, Y12, Y9, Y13
 	VMAXPS  Y9, Y12, Y12
-	VMAXPS  288(R9), Y9, Y9
+	VMAXPS  288(R11), Y9, Y9
 	VANDPS  Y12, Y9, Y9
 	VORPS   Y13, Y9, Y9
-	VMOVUPS 320(R9), Y12
+	VMOVUPS 320(R11), Y12
 	VCMPPS  $0x03, Y12, Y10, Y13
 	VMAXPS  Y10, Y12, Y12
-	VMAXPS  320(R9), Y10, Y10
+	VMAXPS  320(R11), Y10, Y10
 	VANDPS  Y12, Y10, Y10
 	VORPS   Y13, Y10, Y10
-	VMOVUPS 352(R9), Y12
+	VMOVUPS 352(R11), Y12
 	VCMPPS  $0x03, Y12, Y11, Y13
 	VMAXPS  Y11, Y12, Y12
-	VMAXPS  352(R9), Y11, Y11
+	VMAXPS  352(R11), Y11, Y11
 	VANDPS  Y12, Y11, Y11
 	VORPS   Y13, Y11, Y11
 	JMP     of12link
 
-of12vector10:
-	VMOVUPS (R9), Y12
+of12vector15:
+	VMOVUPS (R11), Y12
 	VMINPS  Y0, Y12, Y12
-	VMINPS  (R9), Y0, Y0
+	VMINPS  (R11), Y0, Y0
 	VORPS   Y12, Y0, Y0
-	VMOVUPS 32(R9), Y12
+	VMOVUPS 32(R11), Y12
 	VMINPS  Y1, Y12, Y12
-	VMINPS  32(R9), Y1, Y1
+	VMINPS  32(R11), Y1, Y1
 	VORPS   Y12, Y1, Y1
-	VMOVUPS 64(R9), Y12
+	VMOVUPS 64(R11), Y12
 	VMINPS  Y2, Y12, Y12
-	VMINPS  64(R9), Y2, Y2
+	VMINPS  64(R11), Y2, Y2
 	VORPS   Y12, Y2, Y2
-	VMOVUPS 96(R9), Y12
+	VMOVUPS 96(R11), Y12
 	VMINPS  Y3, Y12, Y12
-	VMINPS  96(R9), Y3, Y3
+	VMINPS  96(R11), Y3, Y3
 	VORPS   Y12, Y3, Y3
-	VMOVUPS 128(R9), Y12
+	VMOVUPS 128(R11), Y12
 	VMINPS  Y4, Y12, Y12
-	VMINPS  128(R9), Y4, Y4
+	VMINPS  128(R11), Y4, Y4
 	VORPS   Y12, Y4, Y4
-	VMOVUPS 160(R9), Y12
+	VMOVUPS 160(R11), Y12
 	VMINPS  Y5, Y12, Y12
-	VMINPS  160(R9), Y5, Y5
+	VMINPS  160(R11), Y5, Y5
 	VORPS   Y12, Y5, Y5
-	VMOVUPS 192(R9), Y12
+	VMOVUPS 192(R11), Y12
 	VMINPS  Y6, Y12, Y12
-	VMINPS  192(R9), Y6, Y6
+	VMINPS  192(R11), Y6, Y6
 	VORPS   Y12, Y6, Y6
-	VMOVUPS 224(R9), Y12
+	VMOVUPS 224(R11), Y12
 	VMINPS  Y7, Y12, Y12
-	VMINPS  224(R9), Y7, Y7
+	VMINPS  224(R11), Y7, Y7
 	VORPS   Y12, Y7, Y7
-	VMOVUPS 256(R9), Y12
+	VMOVUPS 256(R11), Y12
 	VMINPS  Y8, Y12, Y12
-	VMINPS  256(R9), Y8, Y8
+	VMINPS  256(R11), Y8, Y8
 	VORPS   Y12, Y8, Y8
-	VMOVUPS 288(R9), Y12
+	VMOVUPS 288(R11), Y12
 	VMINPS  Y9, Y12, Y12
-	VMINPS  288(R9), Y9, Y9
+	VMINPS  288(R11), Y9, Y9
 	VORPS   Y12, Y9, Y9
-	VMOVUPS 320(R9), Y12
+	VMOVUPS 320(R11), Y12
 	VMINPS  Y10, Y12, Y12
-	VMINPS  320(R9), Y10, Y10
+	VMINPS  320(R11), Y10, Y10
 	VORPS   Y12, Y10, Y10
-	VMOVUPS 352(R9), Y12
+	VMOVUPS 352(R11), Y12
 	VMINPS  Y11, Y12, Y12
-	VMINPS  352(R9), Y11, Y11
+	VMINPS  352(R11), Y11, Y11
 	VORPS   Y12, Y11, Y11
 	JMP     of12link
 
-of12vector11:
-	VDIVPS (R9), Y0, Y0
-	VDIVPS 32(R9), Y1, Y1
-	VDIVPS 64(R9), Y2, Y2
-	VDIVPS 96(R9), Y3, Y3
-	VDIVPS 128(R9), Y4, Y4
-	VDIVPS 160(R9), Y5, Y5
-	VDIVPS 192(R9), Y6, Y6
-	VDIVPS 224(R9), Y7, Y7
-	VDIVPS 256(R9), Y8, Y8
-	VDIVPS 288(R9), Y9, Y9
-	VDIVPS 320(R9), Y10, Y10
-	VDIVPS 352(R9), Y11, Y11
+of12vector16:
+	VDIVPS (R11), Y0, Y0
+	VDIVPS 32(R11), Y1, Y1
+	VDIVPS 64(R11), Y2, Y2
+	VDIVPS 96(R11), Y3, Y3
+	VDIVPS 128(R11), Y4, Y4
+	VDIVPS 160(R11), Y5, Y5
+	VDIVPS 192(R11), Y6, Y6
+	VDIVPS 224(R11), Y7, Y7
+	VDIVPS 256(R11), Y8, Y8
+	VDIVPS 288(R11), Y9, Y9
+	VDIVPS 320(R11), Y10, Y10
+	VDIVPS 352(R11), Y11, Y11
 	JMP    of12link
 
-of12vector12:
-	VMOVUPS (R9), Y12
+of12vector17:
+	VMOVUPS (R11), Y12
 	VDIVPS  Y0, Y12, Y0
-	VMOVUPS 32(R9), Y12
+	VMOVUPS 32(R11), Y12
 	VDIVPS  Y1, Y12, Y1
-	VMOVUPS 64(R9), Y12
+	VMOVUPS 64(R11), Y12
 	VDIVPS  Y2, Y12, Y2
-	VMOVUPS 96(R9), Y12
+	VMOVUPS 96(R11), Y12
 	VDIVPS  Y3, Y12, Y3
-	VMOVUPS 128(R9), Y12
+	VMOVUPS 128(R11), Y12
 	VDIVPS  Y4, Y12, Y4
-	VMOVUPS 160(R9), Y12
+	VMOVUPS 160(R11), Y12
 	VDIVPS  Y5, Y12, Y5
-	VMOVUPS 192(R9), Y12
+	VMOVUPS 192(R11), Y12
 	VDIVPS  Y6, Y12, Y6
-	VMOVUPS 224(R9), Y12
+	VMOVUPS 224(R11), Y12
 	VDIVPS  Y7, Y12, Y7
-	VMOVUPS 256(R9), Y12
+	VMOVUPS 256(R11), Y12
 	VDIVPS  Y8, Y12, Y8
-	VMOVUPS 288(R9), Y12
+	VMOVUPS 288(R11), Y12
 	VDIVPS  Y9, Y12, Y9
-	VMOVUPS 320(R9), Y12
+	VMOVUPS 320(R11), Y12
 	VDIVPS  Y10, Y12, Y10
-	VMOVUPS 352(R9), Y12
+	VMOVUPS 352(R11), Y12
 	VDIVPS  Y11, Y12, Y11
 	JMP     of12link
 
-of12vector13:
+of12vector18:
 	VSQRTPS Y0, Y0
 	VSQRTPS Y1, Y1
 	VSQRTPS Y2, Y2
@@ -38940,25 +39072,25 @@ of12vector13:
 	JMP     of12link
 
 of12scalar:
-	VBROADCASTSS (DI), Y12
-	CMPQ         R8, $0x00
+	VBROADCASTSS (R9), Y12
+	CMPQ         R10, $0x00
 	JEQ          of12scalar0
-	CMPQ         R8, $0x01
+	CMPQ         R10, $0x01
 	JEQ          of12scalar1
-	CMPQ         R8, $0x02
+	CMPQ         R10, $0x02
 	JEQ          of12scalar2
-	CMPQ         R8, $0x05
+	CMPQ         R10, $0x05
 	JEQ          of12scalar5
-	CMPQ         R8, $0x06
+	CMPQ         R10, $0x06
 	JEQ          of12scalar6
-	CMPQ         R8, $0x09
-	JEQ          of12scalar9
-	CMPQ         R8, $0x0a
-	JEQ          of12scalar10
-	CMPQ         R8, $0x0b
-	JEQ          of12scalar11
-	CMPQ         R8, $0x0c
-	JEQ          of12scalar12
+	CMPQ         R10, $0x0e
+	JEQ          of12scalar14
+	CMPQ         R10, $0x0f
+	JEQ          of12scalar15
+	CMPQ         R10, $0x10
+	JEQ          of12scalar16
+	CMPQ         R10, $0x11
+	JEQ          of12scalar17
 
 of12scalar0:
 	VMULPS Y12, Y0, Y0
@@ -39047,7 +39179,7 @@ of12scalar6:
 	VSUBPS  Y11, Y12, Y11
 	JMP     of12link
 
-of12scalar9:
+of12scalar14:
 	VMOVUPS Y12, Y13
 	VCMPPS  $0x03, Y13, Y0, Y14
 	VMAXPS  Y0, Y13, Y13
@@ -39122,7 +39254,7 @@ of12scalar9:
 	VORPS   Y14, Y11, Y11
 	JMP     of12link
 
-of12scalar10:
+of12scalar15:
 	VMOVUPS Y12, Y13
 	VMINPS  Y0, Y13, Y13
 	VMINPS  Y12, Y0, Y0
@@ -39173,7 +39305,7 @@ of12scalar10:
 	VORPS   Y13, Y11, Y11
 	JMP     of12link
 
-of12scalar11:
+of12scalar16:
 	VDIVPS Y12, Y0, Y0
 	VDIVPS Y12, Y1, Y1
 	VDIVPS Y12, Y2, Y2
@@ -39188,7 +39320,7 @@ of12scalar11:
 	VDIVPS Y12, Y11, Y11
 	JMP    of12link
 
-of12scalar12:
+of12scalar17:
 	VMOVUPS Y12, Y13
 	VDIVPS  Y0, Y13, Y0
 	VMOVUPS Y12, Y13
@@ -39216,9 +39348,14 @@ of12scalar12:
 	JMP     of12link
 
 of12end:
-	ADDQ $0x00000060, DX
-	SUBQ $0x00000060, BX
-	JMP  of12
+	ADDQ    $0x00000060, DI
+	MOVQ    DI, R8
+	SUBQ    SI, R8
+	CMPQ    SI, DI
+	CMOVQLE R8, DI
+	ADDQ    $0x00000060, DX
+	SUBQ    $0x00000060, BX
+	JMP     of12
 
 underof12:
 of4:
@@ -39228,66 +39365,80 @@ of4:
 	VXORPS Y1, Y1, Y1
 	VXORPS Y2, Y2, Y2
 	VXORPS Y3, Y3, Y3
-	MOVQ   AX, SI
+	MOVQ   AX, R8
 
 of4link:
-	CMPQ    SI, CX
+	CMPQ    R8, CX
 	JEQ     of4end
-	MOVBLZX (SI), R8
-	MOVBLZX 1(SI), R9
-	MOVQ    8(SI), DI
-	ADDQ    $0x20, SI
-	TESTQ   R9, R9
+	MOVBLZX (R8), R10
+	MOVBLZX 1(R8), R11
+	MOVQ    8(R8), R9
+	ADDQ    $0x20, R8
+	TESTQ   R11, R11
 	JNZ     of4scalar
-	LEAQ    (DI)(DX*4), R9
-	CMPQ    R8, $0x00
+	MOVBLZX -30(R8), R11
+	MOVQ    DX, R12
+	TESTQ   R11, R11
+	CMOVQNE DI, R12
+	LEAQ    (R9)(R12*4), R11
+	CMPQ    R10, $0x00
 	JEQ     of4vector0
-	CMPQ    R8, $0x01
+	CMPQ    R10, $0x01
 	JEQ     of4vector1
-	CMPQ    R8, $0x02
+	CMPQ    R10, $0x02
 	JEQ     of4vector2
-	CMPQ    R8, $0x03
+	CMPQ    R10, $0x03
 	JEQ     of4vector3
-	CMPQ    R8, $0x04
+	CMPQ    R10, $0x04
 	JEQ     of4vector4
-	CMPQ    R8, $0x05
+	CMPQ    R10, $0x05
 	JEQ     of4vector5
-	CMPQ    R8, $0x06
+	CMPQ    R10, $0x06
 	JEQ     of4vector6
-	CMPQ    R8, $0x07
+	CMPQ    R10, $0x07
 	JEQ     of4vector7
-	CMPQ    R8, $0x08
+	CMPQ    R10, $0x08
 	JEQ     of4vector8
-	CMPQ    R8, $0x09
+	CMPQ    R10, $0x09
 	JEQ     of4vector9
-	CMPQ    R8, $0x0a
+	CMPQ    R10, $0x0a
 	JEQ     of4vector10
-	CMPQ    R8, $0x0b
+	CMPQ    R10, $0x0b
 	JEQ     of4vector11
-	CMPQ    R8, $0x0c
+	CMPQ    R10, $0x0c
 	JEQ     of4vector12
-	CMPQ    R8, $0x0d
+	CMPQ    R10, $0x0d
 	JEQ     of4vector13
+	CMPQ    R10, $0x0e
+	JEQ     of4vector14
+	CMPQ    R10, $0x0f
+	JEQ     of4vector15
+	CMPQ    R10, $0x10
+	JEQ     of4vector16
+	CMPQ    R10, $0x11
+	JEQ     of4vector17
+	CMPQ    R10, $0x12
+	JEQ     of4vector18
 
 of4vector0:
-	VMULPS (R9), Y0, Y0
-	VMULPS 32(R9), Y1, Y1
-	VMULPS 64(R9), Y2, Y2
-	VMULPS 96(R9), Y3, Y3
+	VMULPS (R11), Y0, Y0
+	VMULPS 32(R11), Y1, Y1
+	VMULPS 64(R11), Y2, Y2
+	VMULPS 96(R11), Y3, Y3
 	JMP    of4link
 
 of4vector1:
-	VADDPS (R9), Y0, Y0
-	VADDPS 32(R9), Y1, Y1
-	VADDPS 64(R9), Y2, Y2
-	VADDPS 96(R9), Y3, Y3
+	VADDPS (R11), Y0, Y0
+	VADDPS 32(R11), Y1, Y1
+	VADDPS 64(R11), Y2, Y2
+	VADDPS 96(R11), Y3, Y3
 	JMP    of4link
 
 of4vector2:
-	VMOVUPS (R9), Y0
-	VMOVUPS 32(R9), Y1
-	VMOVUPS 64(R9), Y2
-	VMOVUPS 96(R9), Y3
+	VMOVUPS (R11), Y0
+	VMOVUPS 32(R11), Y1
+	VMOVUPS 64(R11), Y2
+	VMOVUPS 96(R11), Y3
 	JMP     of4link
 
 of4vector3:
@@ -39307,123 +39458,175 @@ of4vector3:
 	VBLENDVPS    Y5, Y4, Y3, Y3
 
 of4vector3numbers:
-	VMOVUPS Y0, (R9)
-	VMOVUPS Y1, 32(R9)
-	VMOVUPS Y2, 64(R9)
-	VMOVUPS Y3, 96(R9)
+	VMOVUPS Y0, (R11)
+	VMOVUPS Y1, 32(R11)
+	VMOVUPS Y2, 64(R11)
+	VMOVUPS Y3, 96(R11)
 	JMP     of4link
 
 of4vector4:
-	PREFETCHT0 (R9)
-	PREFETCHT0 64(R9)
+	PREFETCHT0 (R11)
+	PREFETCHT0 64(R11)
 	JMP        of4link
 
 of4vector5:
-	VSUBPS (R9), Y0, Y0
-	VSUBPS 32(R9), Y1, Y1
-	VSUBPS 64(R9), Y2, Y2
-	VSUBPS 96(R9), Y3, Y3
+	VSUBPS (R11), Y0, Y0
+	VSUBPS 32(R11), Y1, Y1
+	VSUBPS 64(R11), Y2, Y2
+	VSUBPS 96(R11), Y3, Y3
 	JMP    of4link
 
 of4vector6:
-	VMOVUPS (R9), Y4
+	VMOVUPS (R11), Y4
 	VSUBPS  Y0, Y4, Y0
-	VMOVUPS 32(R9), Y4
+	VMOVUPS 32(R11), Y4
 	VSUBPS  Y1, Y4, Y1
-	VMOVUPS 64(R9), Y4
+	VMOVUPS 64(R11), Y4
 	VSUBPS  Y2, Y4, Y2
-	VMOVUPS 96(R9), Y4
+	VMOVUPS 96(R11), Y4
 	VSUBPS  Y3, Y4, Y3
 	JMP     of4link
 
 of4vector7:
+	VBROADCASTSS -28(R8), Y4
+	VMAXPS       Y0, Y4, Y0
+	VMAXPS       Y1, Y4, Y1
+	VMAXPS       Y2, Y4, Y2
+	VMAXPS       Y3, Y4, Y3
+	JMP          of4link
+
+of4vector8:
+	VBROADCASTSS -28(R8), Y4
+	VMINPS       Y0, Y4, Y0
+	VMINPS       Y1, Y4, Y1
+	VMINPS       Y2, Y4, Y2
+	VMINPS       Y3, Y4, Y3
+	JMP          of4link
+
+of4vector9:
+	VBROADCASTSS -28(R8), Y4
+	VCMPPS       $0x1e, Y4, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	VCMPPS       $0x1e, Y4, Y1, Y1
+	VANDPS       32(R11), Y1, Y1
+	VCMPPS       $0x1e, Y4, Y2, Y2
+	VANDPS       64(R11), Y2, Y2
+	VCMPPS       $0x1e, Y4, Y3, Y3
+	VANDPS       96(R11), Y3, Y3
+	JMP          of4link
+
+of4vector10:
+	VBROADCASTSS -28(R8), Y4
+	VCMPPS       $0x11, Y4, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	VCMPPS       $0x11, Y4, Y1, Y1
+	VANDPS       32(R11), Y1, Y1
+	VCMPPS       $0x11, Y4, Y2, Y2
+	VANDPS       64(R11), Y2, Y2
+	VCMPPS       $0x11, Y4, Y3, Y3
+	VANDPS       96(R11), Y3, Y3
+	JMP          of4link
+
+of4vector11:
+	VBROADCASTSS -28(R8), Y4
+	VCMPPS       $0x06, Y4, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	VCMPPS       $0x06, Y4, Y1, Y1
+	VANDPS       32(R11), Y1, Y1
+	VCMPPS       $0x06, Y4, Y2, Y2
+	VANDPS       64(R11), Y2, Y2
+	VCMPPS       $0x06, Y4, Y3, Y3
+	VANDPS       96(R11), Y3, Y3
+	JMP          of4link
+
+of4vector12:
 	VMULPS Y0, Y0, Y0
 	VMULPS Y1, Y1, Y1
 	VMULPS Y2, Y2, Y2
 	VMULPS Y3, Y3, Y3
 	JMP    of4link
 
-of4vector8:
+of4vector13:
 	VXORPS    Y4, Y4, Y4
-	VPMOVZXBD (DI)(DX*1), Y5
+	VPMOVZXBD (R9)(DX*1), Y5
 	VPCMPEQD  Y4, Y5, Y5
 	VANDNPS   Y0, Y5, Y0
-	VPMOVZXBD 8(DI)(DX*1), Y5
+	VPMOVZXBD 8(R9)(DX*1), Y5
 	VPCMPEQD  Y4, Y5, Y5
 	VANDNPS   Y1, Y5, Y1
-	VPMOVZXBD 16(DI)(DX*1), Y5
+	VPMOVZXBD 16(R9)(DX*1), Y5
 	VPCMPEQD  Y4, Y5, Y5
 	VANDNPS   Y2, Y5, Y2
-	VPMOVZXBD 24(DI)(DX*1), Y5
+	VPMOVZXBD 24(R9)(DX*1), Y5
 	VPCMPEQD  Y4, Y5, Y4
 	VANDNPS   Y3, Y4, Y3
 	JMP       of4link
 
-of4vector9:
-	VMOVUPS (R9), Y4
+of4vector14:
+	VMOVUPS (R11), Y4
 	VCMPPS  $0x03, Y4, Y0, Y5
 	VMAXPS  Y0, Y4, Y4
-	VMAXPS  (R9), Y0, Y0
+	VMAXPS  (R11), Y0, Y0
 	VANDPS  Y4, Y0, Y0
 	VORPS   Y5, Y0, Y0
-	VMOVUPS 32(R9), Y4
+	VMOVUPS 32(R11), Y4
 	VCMPPS  $0x03, Y4, Y1, Y5
 	VMAXPS  Y1, Y4, Y4
-	VMAXPS  32(R9), Y1, Y1
+	VMAXPS  32(R11), Y1, Y1
 	VANDPS  Y4, Y1, Y1
 	VORPS   Y5, Y1, Y1
-	VMOVUPS 64(R9), Y4
+	VMOVUPS 64(R11), Y4
 	VCMPPS  $0x03, Y4, Y2, Y5
 	VMAXPS  Y2, Y4, Y4
-	VMAXPS  64(R9), Y2, Y2
+	VMAXPS  64(R11), Y2, Y2
 	VANDPS  Y4, Y2, Y2
 	VORPS   Y5, Y2, Y2
-	VMOVUPS 96(R9), Y4
+	VMOVUPS 96(R11), Y4
 	VCMPPS  $0x03, Y4, Y3, Y5
 	VMAXPS  Y3, Y4, Y4
-	VMAXPS  96(R9), Y3, Y3
+	VMAXPS  96(R11), Y3, Y3
 	VANDPS  Y4, Y3, Y3
 	VORPS   Y5, Y3, Y3
 	JMP     of4link
 
-of4vector10:
-	VMOVUPS (R9), Y4
+of4vector15:
+	VMOVUPS (R11), Y4
 	VMINPS  Y0, Y4, Y4
-	VMINPS  (R9), Y0, Y0
+	VMINPS  (R11), Y0, Y0
 	VORPS   Y4, Y0, Y0
-	VMOVUPS 32(R9), Y4
+	VMOVUPS 32(R11), Y4
 	VMINPS  Y1, Y4, Y4
-	VMINPS  32(R9), Y1, Y1
+	VMINPS  32(R11), Y1, Y1
 	VORPS   Y4, Y1, Y1
-	VMOVUPS 64(R9), Y4
+	VMOVUPS 64(R11), Y4
 	VMINPS  Y2, Y4, Y4
-	VMINPS  64(R9), Y2, Y2
+	VMINPS  64(R11), Y2, Y2
 	VORPS   Y4, Y2, Y2
-	VMOVUPS 96(R9), Y4
+	VMOVUPS 96(R11), Y4
 	VMINPS  Y3, Y4, Y4
-	VMINPS  96(R9), Y3, Y3
+	VMINPS  96(R11), Y3, Y3
 	VORPS   Y4, Y3, Y3
 	JMP     of4link
 
-of4vector11:
-	VDIVPS (R9), Y0, Y0
-	VDIVPS 32(R9), Y1, Y1
-	VDIVPS 64(R9), Y2, Y2
-	VDIVPS 96(R9), Y3, Y3
+of4vector16:
+	VDIVPS (R11), Y0, Y0
+	VDIVPS 32(R11), Y1, Y1
+	VDIVPS 64(R11), Y2, Y2
+	VDIVPS 96(R11), Y3, Y3
 	JMP    of4link
 
-of4vector12:
-	VMOVUPS (R9), Y4
+of4vector17:
+	VMOVUPS (R11), Y4
 	VDIVPS  Y0, Y4, Y0
-	VMOVUPS 32(R9), Y4
+	VMOVUPS 32(R11), Y4
 	VDIVPS  Y1, Y4, Y1
-	VMOVUPS 64(R9), Y4
+	VMOVUPS 64(R11), Y4
 	VDIVPS  Y2, Y4, Y2
-	VMOVUPS 96(R9), Y4
+	VMOVUPS 96(R11), Y4
 	VDIVPS  Y3, Y4, Y3
 	JMP     of4link
 
-of4vector13:
+of4vector18:
 	VSQRTPS Y0, Y0
 	VSQRTPS Y1, Y1
 	VSQRTPS Y2, Y2
@@ -39431,25 +39634,25 @@ of4vector13:
 	JMP     of4link
 
 of4scalar:
-	VBROADCASTSS (DI), Y4
-	CMPQ         R8, $0x00
+	VBROADCASTSS (R9), Y4
+	CMPQ         R10, $0x00
 	JEQ          of4scalar0
-	CMPQ         R8, $0x01
+	CMPQ         R10, $0x01
 	JEQ          of4scalar1
-	CMPQ         R8, $0x02
+	CMPQ         R10, $0x02
 	JEQ          of4scalar2
-	CMPQ         R8, $0x05
+	CMPQ         R10, $0x05
 	JEQ          of4scalar5
-	CMPQ         R8, $0x06
+	CMPQ         R10, $0x06
 	JEQ          of4scalar6
-	CMPQ         R8, $0x09
-	JEQ          of4scalar9
-	CMPQ         R8, $0x0a
-	JEQ          of4scalar10
-	CMPQ         R8, $0x0b
-	JEQ          of4scalar11
-	CMPQ         R8, $0x0c
-	JEQ          of4scalar12
+	CMPQ         R10, $0x0e
+	JEQ          of4scalar14
+	CMPQ         R10, $0x0f
+	JEQ          of4scalar15
+	CMPQ         R10, $0x10
+	JEQ          of4scalar16
+	CMPQ         R10, $0x11
+	JEQ          of4scalar17
 
 of4scalar0:
 	VMULPS Y4, Y0, Y0
@@ -39490,7 +39693,7 @@ of4scalar6:
 	VSUBPS  Y3, Y4, Y3
 	JMP     of4link
 
-of4scalar9:
+of4scalar14:
 	VMOVUPS Y4, Y5
 	VCMPPS  $0x03, Y5, Y0, Y6
 	VMAXPS  Y0, Y5, Y5
@@ -39517,7 +39720,7 @@ of4scalar9:
 	VORPS   Y6, Y3, Y3
 	JMP     of4link
 
-of4scalar10:
+of4scalar15:
 	VMOVUPS Y4, Y5
 	VMINPS  Y0, Y5, Y5
 	VMINPS  Y4, Y0, Y0
@@ -39536,14 +39739,14 @@ of4scalar10:
 	VORPS   Y5, Y3, Y3
 	JMP     of4link
 
-of4scalar11:
+of4scalar16:
 	VDIVPS Y4, Y0, Y0
 	VDIVPS Y4, Y1, Y1
 	VDIVPS Y4, Y2, Y2
 	VDIVPS Y4, Y3, Y3
 	JMP    of4link
 
-of4scalar12:
+of4scalar17:
 	VMOVUPS Y4, Y5
 	VDIVPS  Y0, Y5, Y0
 	VMOVUPS Y4, Y5
@@ -39555,66 +39758,85 @@ of4scalar12:
 	JMP     of4link
 
 of4end:
-	ADDQ $0x00000020, DX
-	SUBQ $0x00000020, BX
-	JMP  of4
+	ADDQ    $0x00000020, DI
+	MOVQ    DI, R8
+	SUBQ    SI, R8
+	CMPQ    SI, DI
+	CMOVQLE R8, DI
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x00000020, BX
+	JMP     of4
 
 underof4:
 of1:
 	CMPQ   BX, $0x00000008
 	JL     underof1
 	VXORPS Y0, Y0, Y0
-	MOVQ   AX, SI
+	MOVQ   AX, R8
 
 of1link:
-	CMPQ    SI, CX
+	CMPQ    R8, CX
 	JEQ     of1end
-	MOVBLZX (SI), R8
-	MOVBLZX 1(SI), R9
-	MOVQ    8(SI), DI
-	ADDQ    $0x20, SI
-	TESTQ   R9, R9
+	MOVBLZX (R8), R10
+	MOVBLZX 1(R8), R11
+	MOVQ    8(R8), R9
+	ADDQ    $0x20, R8
+	TESTQ   R11, R11
 	JNZ     of1scalar
-	LEAQ    (DI)(DX*4), R9
-	CMPQ    R8, $0x00
+	MOVBLZX -30(R8), R11
+	MOVQ    DX, R12
+	TESTQ   R11, R11
+	CMOVQNE DI, R12
+	LEAQ    (R9)(R12*4), R11
+	CMPQ    R10, $0x00
 	JEQ     of1vector0
-	CMPQ    R8, $0x01
+	CMPQ    R10, $0x01
 	JEQ     of1vector1
-	CMPQ    R8, $0x02
+	CMPQ    R10, $0x02
 	JEQ     of1vector2
-	CMPQ    R8, $0x03
+	CMPQ    R10, $0x03
 	JEQ     of1vector3
-	CMPQ    R8, $0x04
+	CMPQ    R10, $0x04
 	JEQ     of1vector4
-	CMPQ    R8, $0x05
+	CMPQ    R10, $0x05
 	JEQ     of1vector5
-	CMPQ    R8, $0x06
+	CMPQ    R10, $0x06
 	JEQ     of1vector6
-	CMPQ    R8, $0x07
+	CMPQ    R10, $0x07
 	JEQ     of1vector7
-	CMPQ    R8, $0x08
+	CMPQ    R10, $0x08
 	JEQ     of1vector8
-	CMPQ    R8, $0x09
+	CMPQ    R10, $0x09
 	JEQ     of1vector9
-	CMPQ    R8, $0x0a
+	CMPQ    R10, $0x0a
 	JEQ     of1vector10
-	CMPQ    R8, $0x0b
+	CMPQ    R10, $0x0b
 	JEQ     of1vector11
-	CMPQ    R8, $0x0c
+	CMPQ    R10, $0x0c
 	JEQ     of1vector12
-	CMPQ    R8, $0x0d
+	CMPQ    R10, $0x0d
 	JEQ     of1vector13
+	CMPQ    R10, $0x0e
+	JEQ     of1vector14
+	CMPQ    R10, $0x0f
+	JEQ     of1vector15
+	CMPQ    R10, $0x10
+	JEQ     of1vector16
+	CMPQ    R10, $0x11
+	JEQ     of1vector17
+	CMPQ    R10, $0x12
+	JEQ     of1vector18
 
 of1vector0:
-	VMULPS (R9), Y0, Y0
+	VMULPS (R11), Y0, Y0
 	JMP    of1link
 
 of1vector1:
-	VADDPS (R9), Y0, Y0
+	VADDPS (R11), Y0, Y0
 	JMP    of1link
 
 of1vector2:
-	VMOVUPS (R9), Y0
+	VMOVUPS (R11), Y0
 	JMP     of1link
 
 of1vector3:
@@ -39626,82 +39848,110 @@ of1vector3:
 	VBLENDVPS    Y2, Y1, Y0, Y0
 
 of1vector3numbers:
-	VMOVUPS Y0, (R9)
+	VMOVUPS Y0, (R11)
 	JMP     of1link
 
 of1vector4:
-	PREFETCHT0 (R9)
+	PREFETCHT0 (R11)
 	JMP        of1link
 
 of1vector5:
-	VSUBPS (R9), Y0, Y0
+	VSUBPS (R11), Y0, Y0
 	JMP    of1link
 
 of1vector6:
-	VMOVUPS (R9), Y1
+	VMOVUPS (R11), Y1
 	VSUBPS  Y0, Y1, Y0
 	JMP     of1link
 
 of1vector7:
+	VBROADCASTSS -28(R8), Y1
+	VMAXPS       Y0, Y1, Y0
+	JMP          of1link
+
+of1vector8:
+	VBROADCASTSS -28(R8), Y1
+	VMINPS       Y0, Y1, Y0
+	JMP          of1link
+
+of1vector9:
+	VBROADCASTSS -28(R8), Y1
+	VCMPPS       $0x1e, Y1, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	JMP          of1link
+
+of1vector10:
+	VBROADCASTSS -28(R8), Y1
+	VCMPPS       $0x11, Y1, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	JMP          of1link
+
+of1vector11:
+	VBROADCASTSS -28(R8), Y1
+	VCMPPS       $0x06, Y1, Y0, Y0
+	VANDPS       (R11), Y0, Y0
+	JMP          of1link
+
+of1vector12:
 	VMULPS Y0, Y0, Y0
 	JMP    of1link
 
-of1vector8:
+of1vector13:
 	VXORPS    Y1, Y1, Y1
-	VPMOVZXBD (DI)(DX*1), Y2
+	VPMOVZXBD (R9)(DX*1), Y2
 	VPCMPEQD  Y1, Y2, Y1
 	VANDNPS   Y0, Y1, Y0
 	JMP       of1link
 
-of1vector9:
-	VMOVUPS (R9), Y1
+of1vector14:
+	VMOVUPS (R11), Y1
 	VCMPPS  $0x03, Y1, Y0, Y2
 	VMAXPS  Y0, Y1, Y1
-	VMAXPS  (R9), Y0, Y0
+	VMAXPS  (R11), Y0, Y0
 	VANDPS  Y1, Y0, Y0
 	VORPS   Y2, Y0, Y0
 	JMP     of1link
 
-of1vector10:
-	VMOVUPS (R9), Y1
+of1vector15:
+	VMOVUPS (R11), Y1
 	VMINPS  Y0, Y1, Y1
-	VMINPS  (R9), Y0, Y0
+	VMINPS  (R11), Y0, Y0
 	VORPS   Y1, Y0, Y0
 	JMP     of1link
 
-of1vector11:
-	VDIVPS (R9), Y0, Y0
+of1vector16:
+	VDIVPS (R11), Y0, Y0
 	JMP    of1link
 
-of1vector12:
-	VMOVUPS (R9), Y1
+of1vector17:
+	VMOVUPS (R11), Y1
 	VDIVPS  Y0, Y1, Y0
 	JMP     of1link
 
-of1vector13:
+of1vector18:
 	VSQRTPS Y0, Y0
 	JMP     of1link
 
 of1scalar:
-	VBROADCASTSS (DI), Y1
-	CMPQ         R8, $0x00
+	VBROADCASTSS (R9), Y1
+	CMPQ         R10, $0x00
 	JEQ          of1scalar0
-	CMPQ         R8, $0x01
+	CMPQ         R10, $0x01
 	JEQ          of1scalar1
-	CMPQ         R8, $0x02
+	CMPQ         R10, $0x02
 	JEQ          of1scalar2
-	CMPQ         R8, $0x05
+	CMPQ         R10, $0x05
 	JEQ          of1scalar5
-	CMPQ         R8, $0x06
+	CMPQ         R10, $0x06
 	JEQ          of1scalar6
-	CMPQ         R8, $0x09
-	JEQ          of1scalar9
-	CMPQ         R8, $0x0a
-	JEQ          of1scalar10
-	CMPQ         R8, $0x0b
-	JEQ          of1scalar11
-	CMPQ         R8, $0x0c
-	JEQ          of1scalar12
+	CMPQ         R10, $0x0e
+	JEQ          of1scalar14
+	CMPQ         R10, $0x0f
+	JEQ          of1scalar15
+	CMPQ         R10, $0x10
+	JEQ          of1scalar16
+	CMPQ         R10, $0x11
+	JEQ          of1scalar17
 
 of1scalar0:
 	VMULPS Y1, Y0, Y0
@@ -39724,7 +39974,7 @@ of1scalar6:
 	VSUBPS  Y0, Y1, Y0
 	JMP     of1link
 
-of1scalar9:
+of1scalar14:
 	VMOVUPS Y1, Y2
 	VCMPPS  $0x03, Y2, Y0, Y3
 	VMAXPS  Y0, Y2, Y2
@@ -39733,26 +39983,31 @@ of1scalar9:
 	VORPS   Y3, Y0, Y0
 	JMP     of1link
 
-of1scalar10:
+of1scalar15:
 	VMOVUPS Y1, Y2
 	VMINPS  Y0, Y2, Y2
 	VMINPS  Y1, Y0, Y0
 	VORPS   Y2, Y0, Y0
 	JMP     of1link
 
-of1scalar11:
+of1scalar16:
 	VDIVPS Y1, Y0, Y0
 	JMP    of1link
 
-of1scalar12:
+of1scalar17:
 	VMOVUPS Y1, Y1
 	VDIVPS  Y0, Y1, Y0
 	JMP     of1link
 
 of1end:
-	ADDQ $0x00000008, DX
-	SUBQ $0x00000008, BX
-	JMP  of1
+	ADDQ    $0x00000008, DI
+	MOVQ    DI, R8
+	SUBQ    SI, R8
+	CMPQ    SI, DI
+	CMOVQLE R8, DI
+	ADDQ    $0x00000008, DX
+	SUBQ    $0x00000008, BX
+	JMP     of1
 
 underof1:
 	VZEROUPPER

@@ -27,6 +27,13 @@ var linkRules = map[LinkOp]func(a, x float32) float32{
 	LinkDivideInto:   func(a, x float32) float32 { return x / a },
 }
 
+// gateRules say for which accumulators the operations that compare take their operand.
+var gateRules = map[LinkOp]func(a, bound float32) bool{
+	LinkIfAbove:      func(a, bound float32) bool { return a > bound },
+	LinkIfBelow:      func(a, bound float32) bool { return a < bound },
+	LinkUnlessAtMost: func(a, bound float32) bool { return a > bound || a != a || bound != bound },
+}
+
 // slowChain is the loop of the doc comment.
 func slowChain(links []Link, n int) {
 	for i := range n {
@@ -37,6 +44,13 @@ func slowChain(links []Link, n int) {
 				a *= a
 			case l.Op == LinkSqrt:
 				a = fmath.Sqrt32(a)
+			case l.Op == LinkLowerBound && a < l.Bound, l.Op == LinkUpperBound && a > l.Bound:
+				a = l.Bound
+			case l.Op == LinkLowerBound, l.Op == LinkUpperBound:
+			case gateRules[l.Op] != nil && gateRules[l.Op](a, l.Bound):
+				a = l.floats(i, 1)[0]
+			case gateRules[l.Op] != nil:
+				a = 0
 			case l.Op == LinkKeep:
 				if l.X[i] == 0 {
 					a = 0
@@ -60,12 +74,13 @@ func randomChain(src *source, count int, scalars []float32, mask []byte) func(ve
 		src := seed
 		for i := range count {
 			l := Link{Op: LinkOp(src.below(int(LinkSqrt) + 1)), X: memoryOf(vectors[src.below(len(vectors))])}
+			l.Bound = scalars[src.below(len(scalars))]
 			switch {
 			case i%2 == 1:
 				l.Op = LinkStore
 			case l.Op == LinkKeep:
 				l.X = mask
-			case l.Op == LinkSquare || l.Op == LinkSqrt:
+			case l.Op == LinkSquare || l.Op == LinkSqrt || l.Op == LinkLowerBound || l.Op == LinkUpperBound:
 				l.X = nil
 			case linkRules[l.Op] != nil && l.Op != LinkPrefetch && src.below(2) == 0:
 				l.IsScalar, l.X = true, memoryOf(scalars[src.below(len(scalars)):][:1])
@@ -90,8 +105,36 @@ func TestAChainIsItsLoop(t *testing.T) {
 			mask := bools(n, func(int) bool { return src.below(4) > 0 })
 			links := randomChain(&src, 20-2*(i%10), kind(16), mask)
 			expectAll(t, fmt.Sprint("chain ", i), old,
-				func(x [][]float32) { Chain(links(x), n) },
+				func(x [][]float32) { Chain(links(x), n, Cycle{}) },
 				func(x [][]float32) { slowChain(links(x), n) })
+		}
+	})
+}
+
+func TestCyclicOperandsGiveTheResultOfWholeOnes(t *testing.T) {
+	each(t, func(t *testing.T) {
+		const seed = 55
+		t.Logf("seed %d", seed)
+		src := source(seed)
+		for _, n := range append(lengths(), 1000, 30_000) {
+			cycle := Cycle{Period: ChainTurn + src.below(100)}
+			cycle.Phase = src.below(cycle.Period)
+			pattern, x := src.normal(cycle.Period), src.normal(n)
+			repeated := slices.Repeat(pattern, 2+n/cycle.Period)
+			links := func(result, factors, temporary []float32, isCyclic bool) []Link {
+				return []Link{
+					{Op: LinkLoad, X: memoryOf(x)},
+					{Op: LinkMultiply, IsCyclic: isCyclic, X: memoryOf(factors)},
+					{Op: LinkStore, IsCyclic: isCyclic, X: memoryOf(temporary)},
+					{Op: LinkLoad, X: memoryOf(x)},
+					{Op: LinkIfAbove, IsCyclic: isCyclic, X: memoryOf(temporary)},
+					{Op: LinkStore, X: memoryOf(result)},
+				}
+			}
+			short, whole := make([]float32, cycle.Len()), make([]float32, n)
+			expectAll(t, fmt.Sprint(n, cycle), [][]float32{make([]float32, n)},
+				func(y [][]float32) { Chain(links(y[0], repeated[:cycle.Len()], short, true), n, cycle) },
+				func(y [][]float32) { slowChain(links(y[0], repeated[cycle.Phase:], whole, false), n) })
 		}
 	})
 }
@@ -103,6 +146,8 @@ func TestInvalidLinksAreRejected(t *testing.T) {
 		"short vector":      {Op: LinkAdd, X: make([]byte, 4*n-1)},
 		"short scalar":      {Op: LinkAdd, IsScalar: true, X: make([]byte, 3)},
 		"short mask":        {Op: LinkKeep, X: make([]byte, n-1)},
+		"short cycle":       {Op: LinkAdd, IsCyclic: true, X: make([]byte, 8*ChainTurn-1)},
+		"cyclic mask":       {Op: LinkKeep, IsCyclic: true, X: make([]byte, 8*ChainTurn)},
 		"stored scalar":     {Op: LinkStore, IsScalar: true, X: make([]byte, 4*n)},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -111,7 +156,7 @@ func TestInvalidLinksAreRejected(t *testing.T) {
 					t.Error("there was no panic")
 				}
 			}()
-			Chain([]Link{l}, n)
+			Chain([]Link{l}, n, Cycle{Period: ChainTurn})
 		})
 	}
 }
@@ -121,15 +166,15 @@ func BenchmarkChain(b *testing.B) {
 	src, n := source(54), benchLength
 	dst, x, y, z := make([]float32, n), src.normal(n), src.normal(n), src.normal(n)
 	links := []Link{
-		{LinkLoad, false, memoryOf(x)},
-		{LinkSubtract, true, memoryOf([]float32{1})},
-		{LinkMultiply, false, memoryOf(y)},
-		{LinkMultiply, true, memoryOf([]float32{2})},
-		{LinkMultiply, false, memoryOf(z)},
-		{LinkAdd, false, memoryOf(y)},
-		{LinkStore, false, memoryOf(dst)},
+		{Op: LinkLoad, X: memoryOf(x)},
+		{Op: LinkSubtract, IsScalar: true, X: memoryOf([]float32{1})},
+		{Op: LinkMultiply, X: memoryOf(y)},
+		{Op: LinkMultiply, IsScalar: true, X: memoryOf([]float32{2})},
+		{Op: LinkMultiply, X: memoryOf(z)},
+		{Op: LinkAdd, X: memoryOf(y)},
+		{Op: LinkStore, X: memoryOf(dst)},
 	}
-	measure(b, "chain", n, func() { Chain(links, n) })
+	measure(b, "chain", n, func() { Chain(links, n, Cycle{}) })
 	measure(b, "passes", n, func() {
 		AddScalar(dst, x, -1)
 		Multiply(dst, dst, y)

@@ -60507,7 +60507,7 @@ loop:
 underloop:
 	RET
 
-TEXT ·chainVec256(SB), $0-32
+TEXT ·chainVec256(SB), $0-48
 	MOVD $constants<>(SB), R0
 	MOVD links+0(FP), R1
 	MOVD count+8(FP), R2
@@ -60517,6 +60517,8 @@ TEXT ·chainVec256(SB), $0-32
 	MOVD lo+16(FP), R3
 	MOVD hi+24(FP), R4
 	SUB R3, R4, R4
+	MOVD period+32(FP), R5
+	MOVD phase+40(FP), R6
 
 of12:
 	CMP $96, R4
@@ -60545,136 +60547,149 @@ of12:
 	VMOV V0.B16, V21.B16
 	VMOV V0.B16, V22.B16
 	VMOV V0.B16, V23.B16
-	MOVD R1, R5
+	MOVD R1, R7
 
 of12link:
-	CMP R2, R5
+	CMP R2, R7
 	BEQ of12end
-	MOVBU 0(R5), R6
-	MOVBU 1(R5), R7
-	MOVD 8(R5), R8
-	ADD $32, R5, R5
-	CBNZ R7, of12scalar
-	ADD R3<<2, R8, R7
-	CBZ R6, of12vector0
-	CMP $1, R6
+	MOVBU 0(R7), R8
+	MOVBU 1(R7), R9
+	MOVD 8(R7), R10
+	ADD $32, R7, R7
+	CBNZ R9, of12scalar
+	MOVBU -30(R7), R9
+	CMP $0, R9
+	CSEL NE, R6, R3, R9
+	ADD R9<<2, R10, R9
+	CBZ R8, of12vector0
+	CMP $1, R8
 	BEQ of12vector1
-	CMP $2, R6
+	CMP $2, R8
 	BEQ of12vector2
-	CMP $3, R6
+	CMP $3, R8
 	BEQ of12vector3
-	CMP $4, R6
+	CMP $4, R8
 	BEQ of12vector4
-	CMP $5, R6
+	CMP $5, R8
 	BEQ of12vector5
-	CMP $6, R6
+	CMP $6, R8
 	BEQ of12vector6
-	CMP $7, R6
+	CMP $7, R8
 	BEQ of12vector7
-	CMP $8, R6
+	CMP $8, R8
 	BEQ of12vector8
-	CMP $9, R6
+	CMP $9, R8
 	BEQ of12vector9
-	CMP $10, R6
+	CMP $10, R8
 	BEQ of12vector10
-	CMP $11, R6
+	CMP $11, R8
 	BEQ of12vector11
-	CMP $12, R6
+	CMP $12, R8
 	BEQ of12vector12
-	CMP $13, R6
+	CMP $13, R8
 	BEQ of12vector13
+	CMP $14, R8
+	BEQ of12vector14
+	CMP $15, R8
+	BEQ of12vector15
+	CMP $16, R8
+	BEQ of12vector16
+	CMP $17, R8
+	BEQ of12vector17
+	CMP $18, R8
+	BEQ of12vector18
 
 of12vector0:
-	FLDPQ 0(R7), (F24, F25)
+	FLDPQ 0(R9), (F24, F25)
 	WORD $0x6e38dc00 // fmul v0.4s, v0.4s, v24.4s
 	WORD $0x6e39dc21 // fmul v1.4s, v1.4s, v25.4s
-	FLDPQ 32(R7), (F24, F25)
+	FLDPQ 32(R9), (F24, F25)
 	WORD $0x6e38dc42 // fmul v2.4s, v2.4s, v24.4s
 	WORD $0x6e39dc63 // fmul v3.4s, v3.4s, v25.4s
-	FLDPQ 64(R7), (F24, F25)
+	FLDPQ 64(R9), (F24, F25)
 	WORD $0x6e38dc84 // fmul v4.4s, v4.4s, v24.4s
 	WORD $0x6e39dca5 // fmul v5.4s, v5.4s, v25.4s
-	FLDPQ 96(R7), (F24, F25)
+	FLDPQ 96(R9), (F24, F25)
 	WORD $0x6e38dcc6 // fmul v6.4s, v6.4s, v24.4s
 	WORD $0x6e39dce7 // fmul v7.4s, v7.4s, v25.4s
-	FLDPQ 128(R7), (F24, F25)
+	FLDPQ 128(R9), (F24, F25)
 	WORD $0x6e38dd08 // fmul v8.4s, v8.4s, v24.4s
 	WORD $0x6e39dd29 // fmul v9.4s, v9.4s, v25.4s
-	FLDPQ 160(R7), (F24, F25)
+	FLDPQ 160(R9), (F24, F25)
 	WORD $0x6e38dd4a // fmul v10.4s, v10.4s, v24.4s
 	WORD $0x6e39dd6b // fmul v11.4s, v11.4s, v25.4s
-	FLDPQ 192(R7), (F24, F25)
+	FLDPQ 192(R9), (F24, F25)
 	WORD $0x6e38dd8c // fmul v12.4s, v12.4s, v24.4s
 	WORD $0x6e39ddad // fmul v13.4s, v13.4s, v25.4s
-	FLDPQ 224(R7), (F24, F25)
+	FLDPQ 224(R9), (F24, F25)
 	WORD $0x6e38ddce // fmul v14.4s, v14.4s, v24.4s
 	WORD $0x6e39ddef // fmul v15.4s, v15.4s, v25.4s
-	FLDPQ 256(R7), (F24, F25)
+	FLDPQ 256(R9), (F24, F25)
 	WORD $0x6e38de10 // fmul v16.4s, v16.4s, v24.4s
 	WORD $0x6e39de31 // fmul v17.4s, v17.4s, v25.4s
-	FLDPQ 288(R7), (F24, F25)
+	FLDPQ 288(R9), (F24, F25)
 	WORD $0x6e38de52 // fmul v18.4s, v18.4s, v24.4s
 	WORD $0x6e39de73 // fmul v19.4s, v19.4s, v25.4s
-	FLDPQ 320(R7), (F24, F25)
+	FLDPQ 320(R9), (F24, F25)
 	WORD $0x6e38de94 // fmul v20.4s, v20.4s, v24.4s
 	WORD $0x6e39deb5 // fmul v21.4s, v21.4s, v25.4s
-	FLDPQ 352(R7), (F24, F25)
+	FLDPQ 352(R9), (F24, F25)
 	WORD $0x6e38ded6 // fmul v22.4s, v22.4s, v24.4s
 	WORD $0x6e39def7 // fmul v23.4s, v23.4s, v25.4s
 	JMP of12link
 
 of12vector1:
-	FLDPQ 0(R7), (F24, F25)
+	FLDPQ 0(R9), (F24, F25)
 	WORD $0x4e38d400 // fadd v0.4s, v0.4s, v24.4s
 	WORD $0x4e39d421 // fadd v1.4s, v1.4s, v25.4s
-	FLDPQ 32(R7), (F24, F25)
+	FLDPQ 32(R9), (F24, F25)
 	WORD $0x4e38d442 // fadd v2.4s, v2.4s, v24.4s
 	WORD $0x4e39d463 // fadd v3.4s, v3.4s, v25.4s
-	FLDPQ 64(R7), (F24, F25)
+	FLDPQ 64(R9), (F24, F25)
 	WORD $0x4e38d484 // fadd v4.4s, v4.4s, v24.4s
 	WORD $0x4e39d4a5 // fadd v5.4s, v5.4s, v25.4s
-	FLDPQ 96(R7), (F24, F25)
+	FLDPQ 96(R9), (F24, F25)
 	WORD $0x4e38d4c6 // fadd v6.4s, v6.4s, v24.4s
 	WORD $0x4e39d4e7 // fadd v7.4s, v7.4s, v25.4s
-	FLDPQ 128(R7), (F24, F25)
+	FLDPQ 128(R9), (F24, F25)
 	WORD $0x4e38d508 // fadd v8.4s, v8.4s, v24.4s
 	WORD $0x4e39d529 // fadd v9.4s, v9.4s, v25.4s
-	FLDPQ 160(R7), (F24, F25)
+	FLDPQ 160(R9), (F24, F25)
 	WORD $0x4e38d54a // fadd v10.4s, v10.4s, v24.4s
 	WORD $0x4e39d56b // fadd v11.4s, v11.4s, v25.4s
-	FLDPQ 192(R7), (F24, F25)
+	FLDPQ 192(R9), (F24, F25)
 	WORD $0x4e38d58c // fadd v12.4s, v12.4s, v24.4s
 	WORD $0x4e39d5ad // fadd v13.4s, v13.4s, v25.4s
-	FLDPQ 224(R7), (F24, F25)
+	FLDPQ 224(R9), (F24, F25)
 	WORD $0x4e38d5ce // fadd v14.4s, v14.4s, v24.4s
 	WORD $0x4e39d5ef // fadd v15.4s, v15.4s, v25.4s
-	FLDPQ 256(R7), (F24, F25)
+	FLDPQ 256(R9), (F24, F25)
 	WORD $0x4e38d610 // fadd v16.4s, v16.4s, v24.4s
 	WORD $0x4e39d631 // fadd v17.4s, v17.4s, v25.4s
-	FLDPQ 288(R7), (F24, F25)
+	FLDPQ 288(R9), (F24, F25)
 	WORD $0x4e38d652 // fadd v18.4s, v18.4s, v24.4s
 	WORD $0x4e39d673 // fadd v19.4s, v19.4s, v25.4s
-	FLDPQ 320(R7), (F24, F25)
+	FLDPQ 320(R9), (F24, F25)
 	WORD $0x4e38d694 // fadd v20.4s, v20.4s, v24.4s
 	WORD $0x4e39d6b5 // fadd v21.4s, v21.4s, v25.4s
-	FLDPQ 352(R7), (F24, F25)
+	FLDPQ 352(R9), (F24, F25)
 	WORD $0x4e38d6d6 // fadd v22.4s, v22.4s, v24.4s
 	WORD $0x4e39d6f7 // fadd v23.4s, v23.4s, v25.4s
 	JMP of12link
 
 of12vector2:
-	FLDPQ 0(R7), (F0, F1)
-	FLDPQ 32(R7), (F2, F3)
-	FLDPQ 64(R7), (F4, F5)
-	FLDPQ 96(R7), (F6, F7)
-	FLDPQ 128(R7), (F8, F9)
-	FLDPQ 160(R7), (F10, F11)
-	FLDPQ 192(R7), (F12, F13)
-	FLDPQ 224(R7), (F14, F15)
-	FLDPQ 256(R7), (F16, F17)
-	FLDPQ 288(R7), (F18, F19)
-	FLDPQ 320(R7), (F20, F21)
-	FLDPQ 352(R7), (F22, F23)
+	FLDPQ 0(R9), (F0, F1)
+	FLDPQ 32(R9), (F2, F3)
+	FLDPQ 64(R9), (F4, F5)
+	FLDPQ 96(R9), (F6, F7)
+	FLDPQ 128(R9), (F8, F9)
+	FLDPQ 160(R9), (F10, F11)
+	FLDPQ 192(R9), (F12, F13)
+	FLDPQ 224(R9), (F14, F15)
+	FLDPQ 256(R9), (F16, F17)
+	FLDPQ 288(R9), (F18, F19)
+	FLDPQ 320(R9), (F20, F21)
+	FLDPQ 352(R9), (F22, F23)
 	JMP of12link
 
 of12vector3:
@@ -60716,8 +60731,8 @@ of12vector3:
 	WORD $0x4efb1f39 // orn v25.16b, v25.16b, v27.16b
 	WORD $0x4eb91f18 // orr v24.16b, v24.16b, v25.16b
 	WORD $0x6eb8a718 // umaxp v24.4s, v24.4s, v24.4s
-	FMOVD F24, R6
-	CBZ R6, of12vector3numbers
+	FMOVD F24, R8
+	CBZ R8, of12vector3numbers
 	FMOVQ 64(R0), F24
 	WORD $0x4e20e419 // fcmeq v25.4s, v0.4s, v0.4s
 	WORD $0x4e21e43a // fcmeq v26.4s, v1.4s, v1.4s
@@ -60769,108 +60784,457 @@ of12vector3:
 	WORD $0x6efa1f17 // bif v23.16b, v24.16b, v26.16b
 
 of12vector3numbers:
-	FSTPQ (F0, F1), 0(R7)
-	FSTPQ (F2, F3), 32(R7)
-	FSTPQ (F4, F5), 64(R7)
-	FSTPQ (F6, F7), 96(R7)
-	FSTPQ (F8, F9), 128(R7)
-	FSTPQ (F10, F11), 160(R7)
-	FSTPQ (F12, F13), 192(R7)
-	FSTPQ (F14, F15), 224(R7)
-	FSTPQ (F16, F17), 256(R7)
-	FSTPQ (F18, F19), 288(R7)
-	FSTPQ (F20, F21), 320(R7)
-	FSTPQ (F22, F23), 352(R7)
+	FSTPQ (F0, F1), 0(R9)
+	FSTPQ (F2, F3), 32(R9)
+	FSTPQ (F4, F5), 64(R9)
+	FSTPQ (F6, F7), 96(R9)
+	FSTPQ (F8, F9), 128(R9)
+	FSTPQ (F10, F11), 160(R9)
+	FSTPQ (F12, F13), 192(R9)
+	FSTPQ (F14, F15), 224(R9)
+	FSTPQ (F16, F17), 256(R9)
+	FSTPQ (F18, F19), 288(R9)
+	FSTPQ (F20, F21), 320(R9)
+	FSTPQ (F22, F23), 352(R9)
 	JMP of12link
 
 of12vector4:
-	PRFM 0(R7), PLDL1KEEP
-	PRFM 64(R7), PLDL1KEEP
-	PRFM 128(R7), PLDL1KEEP
-	PRFM 192(R7), PLDL1KEEP
-	PRFM 256(R7), PLDL1KEEP
-	PRFM 320(R7), PLDL1KEEP
+	PRFM 0(R9), PLDL1KEEP
+	PRFM 64(R9), PLDL1KEEP
+	PRFM 128(R9), PLDL1KEEP
+	PRFM 192(R9), PLDL1KEEP
+	PRFM 256(R9), PLDL1KEEP
+	PRFM 320(R9), PLDL1KEEP
 	JMP of12link
 
 of12vector5:
-	FLDPQ 0(R7), (F24, F25)
+	FLDPQ 0(R9), (F24, F25)
 	WORD $0x4eb8d400 // fsub v0.4s, v0.4s, v24.4s
 	WORD $0x4eb9d421 // fsub v1.4s, v1.4s, v25.4s
-	FLDPQ 32(R7), (F24, F25)
+	FLDPQ 32(R9), (F24, F25)
 	WORD $0x4eb8d442 // fsub v2.4s, v2.4s, v24.4s
 	WORD $0x4eb9d463 // fsub v3.4s, v3.4s, v25.4s
-	FLDPQ 64(R7), (F24, F25)
+	FLDPQ 64(R9), (F24, F25)
 	WORD $0x4eb8d484 // fsub v4.4s, v4.4s, v24.4s
 	WORD $0x4eb9d4a5 // fsub v5.4s, v5.4s, v25.4s
-	FLDPQ 96(R7), (F24, F25)
+	FLDPQ 96(R9), (F24, F25)
 	WORD $0x4eb8d4c6 // fsub v6.4s, v6.4s, v24.4s
 	WORD $0x4eb9d4e7 // fsub v7.4s, v7.4s, v25.4s
-	FLDPQ 128(R7), (F24, F25)
+	FLDPQ 128(R9), (F24, F25)
 	WORD $0x4eb8d508 // fsub v8.4s, v8.4s, v24.4s
 	WORD $0x4eb9d529 // fsub v9.4s, v9.4s, v25.4s
-	FLDPQ 160(R7), (F24, F25)
+	FLDPQ 160(R9), (F24, F25)
 	WORD $0x4eb8d54a // fsub v10.4s, v10.4s, v24.4s
 	WORD $0x4eb9d56b // fsub v11.4s, v11.4s, v25.4s
-	FLDPQ 192(R7), (F24, F25)
+	FLDPQ 192(R9), (F24, F25)
 	WORD $0x4eb8d58c // fsub v12.4s, v12.4s, v24.4s
 	WORD $0x4eb9d5ad // fsub v13.4s, v13.4s, v25.4s
-	FLDPQ 224(R7), (F24, F25)
+	FLDPQ 224(R9), (F24, F25)
 	WORD $0x4eb8d5ce // fsub v14.4s, v14.4s, v24.4s
 	WORD $0x4eb9d5ef // fsub v15.4s, v15.4s, v25.4s
-	FLDPQ 256(R7), (F24, F25)
+	FLDPQ 256(R9), (F24, F25)
 	WORD $0x4eb8d610 // fsub v16.4s, v16.4s, v24.4s
 	WORD $0x4eb9d631 // fsub v17.4s, v17.4s, v25.4s
-	FLDPQ 288(R7), (F24, F25)
+	FLDPQ 288(R9), (F24, F25)
 	WORD $0x4eb8d652 // fsub v18.4s, v18.4s, v24.4s
 	WORD $0x4eb9d673 // fsub v19.4s, v19.4s, v25.4s
-	FLDPQ 320(R7), (F24, F25)
+	FLDPQ 320(R9), (F24, F25)
 	WORD $0x4eb8d694 // fsub v20.4s, v20.4s, v24.4s
 	WORD $0x4eb9d6b5 // fsub v21.4s, v21.4s, v25.4s
-	FLDPQ 352(R7), (F24, F25)
+	FLDPQ 352(R9), (F24, F25)
 	WORD $0x4eb8d6d6 // fsub v22.4s, v22.4s, v24.4s
 	WORD $0x4eb9d6f7 // fsub v23.4s, v23.4s, v25.4s
 	JMP of12link
 
 of12vector6:
-	FLDPQ 0(R7), (F24, F25)
+	FLDPQ 0(R9), (F24, F25)
 	WORD $0x4ea0d700 // fsub v0.4s, v24.4s, v0.4s
 	WORD $0x4ea1d721 // fsub v1.4s, v25.4s, v1.4s
-	FLDPQ 32(R7), (F24, F25)
+	FLDPQ 32(R9), (F24, F25)
 	WORD $0x4ea2d702 // fsub v2.4s, v24.4s, v2.4s
 	WORD $0x4ea3d723 // fsub v3.4s, v25.4s, v3.4s
-	FLDPQ 64(R7), (F24, F25)
+	FLDPQ 64(R9), (F24, F25)
 	WORD $0x4ea4d704 // fsub v4.4s, v24.4s, v4.4s
 	WORD $0x4ea5d725 // fsub v5.4s, v25.4s, v5.4s
-	FLDPQ 96(R7), (F24, F25)
+	FLDPQ 96(R9), (F24, F25)
 	WORD $0x4ea6d706 // fsub v6.4s, v24.4s, v6.4s
 	WORD $0x4ea7d727 // fsub v7.4s, v25.4s, v7.4s
-	FLDPQ 128(R7), (F24, F25)
+	FLDPQ 128(R9), (F24, F25)
 	WORD $0x4ea8d708 // fsub v8.4s, v24.4s, v8.4s
 	WORD $0x4ea9d729 // fsub v9.4s, v25.4s, v9.4s
-	FLDPQ 160(R7), (F24, F25)
+	FLDPQ 160(R9), (F24, F25)
 	WORD $0x4eaad70a // fsub v10.4s, v24.4s, v10.4s
 	WORD $0x4eabd72b // fsub v11.4s, v25.4s, v11.4s
-	FLDPQ 192(R7), (F24, F25)
+	FLDPQ 192(R9), (F24, F25)
 	WORD $0x4eacd70c // fsub v12.4s, v24.4s, v12.4s
 	WORD $0x4eadd72d // fsub v13.4s, v25.4s, v13.4s
-	FLDPQ 224(R7), (F24, F25)
+	FLDPQ 224(R9), (F24, F25)
 	WORD $0x4eaed70e // fsub v14.4s, v24.4s, v14.4s
 	WORD $0x4eafd72f // fsub v15.4s, v25.4s, v15.4s
-	FLDPQ 256(R7), (F24, F25)
+	FLDPQ 256(R9), (F24, F25)
 	WORD $0x4eb0d710 // fsub v16.4s, v24.4s, v16.4s
 	WORD $0x4eb1d731 // fsub v17.4s, v25.4s, v17.4s
-	FLDPQ 288(R7), (F24, F25)
+	FLDPQ 288(R9), (F24, F25)
 	WORD $0x4eb2d712 // fsub v18.4s, v24.4s, v18.4s
 	WORD $0x4eb3d733 // fsub v19.4s, v25.4s, v19.4s
-	FLDPQ 320(R7), (F24, F25)
+	FLDPQ 320(R9), (F24, F25)
 	WORD $0x4eb4d714 // fsub v20.4s, v24.4s, v20.4s
 	WORD $0x4eb5d735 // fsub v21.4s, v25.4s, v21.4s
-	FLDPQ 352(R7), (F24, F25)
+	FLDPQ 352(R9), (F24, F25)
 	WORD $0x4eb6d716 // fsub v22.4s, v24.4s, v22.4s
 	WORD $0x4eb7d737 // fsub v23.4s, v25.4s, v23.4s
 	JMP of12link
 
 of12vector7:
+	FMOVS -28(R7), F24
+	WORD $0x4e040718 // dup v24.4s, v24.s[0]
+	WORD $0x6ea0e719 // fcmgt v25.4s, v24.4s, v0.4s
+	WORD $0x6e601f19 // bsl v25.16b, v24.16b, v0.16b
+	WORD $0x6ea1e71a // fcmgt v26.4s, v24.4s, v1.4s
+	WORD $0x6e611f1a // bsl v26.16b, v24.16b, v1.16b
+	VMOV V25.B16, V0.B16
+	VMOV V26.B16, V1.B16
+	WORD $0x6ea2e719 // fcmgt v25.4s, v24.4s, v2.4s
+	WORD $0x6e621f19 // bsl v25.16b, v24.16b, v2.16b
+	WORD $0x6ea3e71a // fcmgt v26.4s, v24.4s, v3.4s
+	WORD $0x6e631f1a // bsl v26.16b, v24.16b, v3.16b
+	VMOV V25.B16, V2.B16
+	VMOV V26.B16, V3.B16
+	WORD $0x6ea4e719 // fcmgt v25.4s, v24.4s, v4.4s
+	WORD $0x6e641f19 // bsl v25.16b, v24.16b, v4.16b
+	WORD $0x6ea5e71a // fcmgt v26.4s, v24.4s, v5.4s
+	WORD $0x6e651f1a // bsl v26.16b, v24.16b, v5.16b
+	VMOV V25.B16, V4.B16
+	VMOV V26.B16, V5.B16
+	WORD $0x6ea6e719 // fcmgt v25.4s, v24.4s, v6.4s
+	WORD $0x6e661f19 // bsl v25.16b, v24.16b, v6.16b
+	WORD $0x6ea7e71a // fcmgt v26.4s, v24.4s, v7.4s
+	WORD $0x6e671f1a // bsl v26.16b, v24.16b, v7.16b
+	VMOV V25.B16, V6.B16
+	VMOV V26.B16, V7.B16
+	WORD $0x6ea8e719 // fcmgt v25.4s, v24.4s, v8.4s
+	WORD $0x6e681f19 // bsl v25.16b, v24.16b, v8.16b
+	WORD $0x6ea9e71a // fcmgt v26.4s, v24.4s, v9.4s
+	WORD $0x6e691f1a // bsl v26.16b, v24.16b, v9.16b
+	VMOV V25.B16, V8.B16
+	VMOV V26.B16, V9.B16
+	WORD $0x6eaae719 // fcmgt v25.4s, v24.4s, v10.4s
+	WORD $0x6e6a1f19 // bsl v25.16b, v24.16b, v10.16b
+	WORD $0x6eabe71a // fcmgt v26.4s, v24.4s, v11.4s
+	WORD $0x6e6b1f1a // bsl v26.16b, v24.16b, v11.16b
+	VMOV V25.B16, V10.B16
+	VMOV V26.B16, V11.B16
+	WORD $0x6eace719 // fcmgt v25.4s, v24.4s, v12.4s
+	WORD $0x6e6c1f19 // bsl v25.16b, v24.16b, v12.16b
+	WORD $0x6eade71a // fcmgt v26.4s, v24.4s, v13.4s
+	WORD $0x6e6d1f1a // bsl v26.16b, v24.16b, v13.16b
+	VMOV V25.B16, V12.B16
+	VMOV V26.B16, V13.B16
+	WORD $0x6eaee719 // fcmgt v25.4s, v24.4s, v14.4s
+	WORD $0x6e6e1f19 // bsl v25.16b, v24.16b, v14.16b
+	WORD $0x6eafe71a // fcmgt v26.4s, v24.4s, v15.4s
+	WORD $0x6e6f1f1a // bsl v26.16b, v24.16b, v15.16b
+	VMOV V25.B16, V14.B16
+	VMOV V26.B16, V15.B16
+	WORD $0x6eb0e719 // fcmgt v25.4s, v24.4s, v16.4s
+	WORD $0x6e701f19 // bsl v25.16b, v24.16b, v16.16b
+	WORD $0x6eb1e71a // fcmgt v26.4s, v24.4s, v17.4s
+	WORD $0x6e711f1a // bsl v26.16b, v24.16b, v17.16b
+	VMOV V25.B16, V16.B16
+	VMOV V26.B16, V17.B16
+	WORD $0x6eb2e719 // fcmgt v25.4s, v24.4s, v18.4s
+	WORD $0x6e721f19 // bsl v25.16b, v24.16b, v18.16b
+	WORD $0x6eb3e71a // fcmgt v26.4s, v24.4s, v19.4s
+	WORD $0x6e731f1a // bsl v26.16b, v24.16b, v19.16b
+	VMOV V25.B16, V18.B16
+	VMOV V26.B16, V19.B16
+	WORD $0x6eb4e719 // fcmgt v25.4s, v24.4s, v20.4s
+	WORD $0x6e741f19 // bsl v25.16b, v24.16b, v20.16b
+	WORD $0x6eb5e71a // fcmgt v26.4s, v24.4s, v21.4s
+	WORD $0x6e751f1a // bsl v26.16b, v24.16b, v21.16b
+	VMOV V25.B16, V20.B16
+	VMOV V26.B16, V21.B16
+	WORD $0x6eb6e719 // fcmgt v25.4s, v24.4s, v22.4s
+	WORD $0x6e761f19 // bsl v25.16b, v24.16b, v22.16b
+	WORD $0x6eb7e71a // fcmgt v26.4s, v24.4s, v23.4s
+	WORD $0x6e771f1a // bsl v26.16b, v24.16b, v23.16b
+	VMOV V25.B16, V22.B16
+	VMOV V26.B16, V23.B16
+	JMP of12link
+
+of12vector8:
+	FMOVS -28(R7), F24
+	WORD $0x4e040718 // dup v24.4s, v24.s[0]
+	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
+	WORD $0x6e601f19 // bsl v25.16b, v24.16b, v0.16b
+	WORD $0x6eb8e43a // fcmgt v26.4s, v1.4s, v24.4s
+	WORD $0x6e611f1a // bsl v26.16b, v24.16b, v1.16b
+	VMOV V25.B16, V0.B16
+	VMOV V26.B16, V1.B16
+	WORD $0x6eb8e459 // fcmgt v25.4s, v2.4s, v24.4s
+	WORD $0x6e621f19 // bsl v25.16b, v24.16b, v2.16b
+	WORD $0x6eb8e47a // fcmgt v26.4s, v3.4s, v24.4s
+	WORD $0x6e631f1a // bsl v26.16b, v24.16b, v3.16b
+	VMOV V25.B16, V2.B16
+	VMOV V26.B16, V3.B16
+	WORD $0x6eb8e499 // fcmgt v25.4s, v4.4s, v24.4s
+	WORD $0x6e641f19 // bsl v25.16b, v24.16b, v4.16b
+	WORD $0x6eb8e4ba // fcmgt v26.4s, v5.4s, v24.4s
+	WORD $0x6e651f1a // bsl v26.16b, v24.16b, v5.16b
+	VMOV V25.B16, V4.B16
+	VMOV V26.B16, V5.B16
+	WORD $0x6eb8e4d9 // fcmgt v25.4s, v6.4s, v24.4s
+	WORD $0x6e661f19 // bsl v25.16b, v24.16b, v6.16b
+	WORD $0x6eb8e4fa // fcmgt v26.4s, v7.4s, v24.4s
+	WORD $0x6e671f1a // bsl v26.16b, v24.16b, v7.16b
+	VMOV V25.B16, V6.B16
+	VMOV V26.B16, V7.B16
+	WORD $0x6eb8e519 // fcmgt v25.4s, v8.4s, v24.4s
+	WORD $0x6e681f19 // bsl v25.16b, v24.16b, v8.16b
+	WORD $0x6eb8e53a // fcmgt v26.4s, v9.4s, v24.4s
+	WORD $0x6e691f1a // bsl v26.16b, v24.16b, v9.16b
+	VMOV V25.B16, V8.B16
+	VMOV V26.B16, V9.B16
+	WORD $0x6eb8e559 // fcmgt v25.4s, v10.4s, v24.4s
+	WORD $0x6e6a1f19 // bsl v25.16b, v24.16b, v10.16b
+	WORD $0x6eb8e57a // fcmgt v26.4s, v11.4s, v24.4s
+	WORD $0x6e6b1f1a // bsl v26.16b, v24.16b, v11.16b
+	VMOV V25.B16, V10.B16
+	VMOV V26.B16, V11.B16
+	WORD $0x6eb8e599 // fcmgt v25.4s, v12.4s, v24.4s
+	WORD $0x6e6c1f19 // bsl v25.16b, v24.16b, v12.16b
+	WORD $0x6eb8e5ba // fcmgt v26.4s, v13.4s, v24.4s
+	WORD $0x6e6d1f1a // bsl v26.16b, v24.16b, v13.16b
+	VMOV V25.B16, V12.B16
+	VMOV V26.B16, V13.B16
+	WORD $0x6eb8e5d9 // fcmgt v25.4s, v14.4s, v24.4s
+	WORD $0x6e6e1f19 // bsl v25.16b, v24.16b, v14.16b
+	WORD $0x6eb8e5fa // fcmgt v26.4s, v15.4s, v24.4s
+	WORD $0x6e6f1f1a // bsl v26.16b, v24.16b, v15.16b
+	VMOV V25.B16, V14.B16
+	VMOV V26.B16, V15.B16
+	WORD $0x6eb8e619 // fcmgt v25.4s, v16.4s, v24.4s
+	WORD $0x6e701f19 // bsl v25.16b, v24.16b, v16.16b
+	WORD $0x6eb8e63a // fcmgt v26.4s, v17.4s, v24.4s
+	WORD $0x6e711f1a // bsl v26.16b, v24.16b, v17.16b
+	VMOV V25.B16, V16.B16
+	VMOV V26.B16, V17.B16
+	WORD $0x6eb8e659 // fcmgt v25.4s, v18.4s, v24.4s
+	WORD $0x6e721f19 // bsl v25.16b, v24.16b, v18.16b
+	WORD $0x6eb8e67a // fcmgt v26.4s, v19.4s, v24.4s
+	WORD $0x6e731f1a // bsl v26.16b, v24.16b, v19.16b
+	VMOV V25.B16, V18.B16
+	VMOV V26.B16, V19.B16
+	WORD $0x6eb8e699 // fcmgt v25.4s, v20.4s, v24.4s
+	WORD $0x6e741f19 // bsl v25.16b, v24.16b, v20.16b
+	WORD $0x6eb8e6ba // fcmgt v26.4s, v21.4s, v24.4s
+	WORD $0x6e751f1a // bsl v26.16b, v24.16b, v21.16b
+	VMOV V25.B16, V20.B16
+	VMOV V26.B16, V21.B16
+	WORD $0x6eb8e6d9 // fcmgt v25.4s, v22.4s, v24.4s
+	WORD $0x6e761f19 // bsl v25.16b, v24.16b, v22.16b
+	WORD $0x6eb8e6fa // fcmgt v26.4s, v23.4s, v24.4s
+	WORD $0x6e771f1a // bsl v26.16b, v24.16b, v23.16b
+	VMOV V25.B16, V22.B16
+	VMOV V26.B16, V23.B16
+	JMP of12link
+
+of12vector9:
+	FMOVS -28(R7), F24
+	WORD $0x4e040718 // dup v24.4s, v24.s[0]
+	WORD $0x6eb8e400 // fcmgt v0.4s, v0.4s, v24.4s
+	WORD $0x6eb8e421 // fcmgt v1.4s, v1.4s, v24.4s
+	FLDPQ 0(R9), (F25, F26)
+	WORD $0x4e391c00 // and v0.16b, v0.16b, v25.16b
+	WORD $0x4e3a1c21 // and v1.16b, v1.16b, v26.16b
+	WORD $0x6eb8e442 // fcmgt v2.4s, v2.4s, v24.4s
+	WORD $0x6eb8e463 // fcmgt v3.4s, v3.4s, v24.4s
+	FLDPQ 32(R9), (F25, F26)
+	WORD $0x4e391c42 // and v2.16b, v2.16b, v25.16b
+	WORD $0x4e3a1c63 // and v3.16b, v3.16b, v26.16b
+	WORD $0x6eb8e484 // fcmgt v4.4s, v4.4s, v24.4s
+	WORD $0x6eb8e4a5 // fcmgt v5.4s, v5.4s, v24.4s
+	FLDPQ 64(R9), (F25, F26)
+	WORD $0x4e391c84 // and v4.16b, v4.16b, v25.16b
+	WORD $0x4e3a1ca5 // and v5.16b, v5.16b, v26.16b
+	WORD $0x6eb8e4c6 // fcmgt v6.4s, v6.4s, v24.4s
+	WORD $0x6eb8e4e7 // fcmgt v7.4s, v7.4s, v24.4s
+	FLDPQ 96(R9), (F25, F26)
+	WORD $0x4e391cc6 // and v6.16b, v6.16b, v25.16b
+	WORD $0x4e3a1ce7 // and v7.16b, v7.16b, v26.16b
+	WORD $0x6eb8e508 // fcmgt v8.4s, v8.4s, v24.4s
+	WORD $0x6eb8e529 // fcmgt v9.4s, v9.4s, v24.4s
+	FLDPQ 128(R9), (F25, F26)
+	WORD $0x4e391d08 // and v8.16b, v8.16b, v25.16b
+	WORD $0x4e3a1d29 // and v9.16b, v9.16b, v26.16b
+	WORD $0x6eb8e54a // fcmgt v10.4s, v10.4s, v24.4s
+	WORD $0x6eb8e56b // fcmgt v11.4s, v11.4s, v24.4s
+	FLDPQ 160(R9), (F25, F26)
+	WORD $0x4e391d4a // and v10.16b, v10.16b, v25.16b
+	WORD $0x4e3a1d6b // and v11.16b, v11.16b, v26.16b
+	WORD $0x6eb8e58c // fcmgt v12.4s, v12.4s, v24.4s
+	WORD $0x6eb8e5ad // fcmgt v13.4s, v13.4s, v24.4s
+	FLDPQ 192(R9), (F25, F26)
+	WORD $0x4e391d8c // and v12.16b, v12.16b, v25.16b
+	WORD $0x4e3a1dad // and v13.16b, v13.16b, v26.16b
+	WORD $0x6eb8e5ce // fcmgt v14.4s, v14.4s, v24.4s
+	WORD $0x6eb8e5ef // fcmgt v15.4s, v15.4s, v24.4s
+	FLDPQ 224(R9), (F25, F26)
+	WORD $0x4e391dce // and v14.16b, v14.16b, v25.16b
+	WORD $0x4e3a1def // and v15.16b, v15.16b, v26.16b
+	WORD $0x6eb8e610 // fcmgt v16.4s, v16.4s, v24.4s
+	WORD $0x6eb8e631 // fcmgt v17.4s, v17.4s, v24.4s
+	FLDPQ 256(R9), (F25, F26)
+	WORD $0x4e391e10 // and v16.16b, v16.16b, v25.16b
+	WORD $0x4e3a1e31 // and v17.16b, v17.16b, v26.16b
+	WORD $0x6eb8e652 // fcmgt v18.4s, v18.4s, v24.4s
+	WORD $0x6eb8e673 // fcmgt v19.4s, v19.4s, v24.4s
+	FLDPQ 288(R9), (F25, F26)
+	WORD $0x4e391e52 // and v18.16b, v18.16b, v25.16b
+	WORD $0x4e3a1e73 // and v19.16b, v19.16b, v26.16b
+	WORD $0x6eb8e694 // fcmgt v20.4s, v20.4s, v24.4s
+	WORD $0x6eb8e6b5 // fcmgt v21.4s, v21.4s, v24.4s
+	FLDPQ 320(R9), (F25, F26)
+	WORD $0x4e391e94 // and v20.16b, v20.16b, v25.16b
+	WORD $0x4e3a1eb5 // and v21.16b, v21.16b, v26.16b
+	WORD $0x6eb8e6d6 // fcmgt v22.4s, v22.4s, v24.4s
+	WORD $0x6eb8e6f7 // fcmgt v23.4s, v23.4s, v24.4s
+	FLDPQ 352(R9), (F24, F25)
+	WORD $0x4e381ed6 // and v22.16b, v22.16b, v24.16b
+	WORD $0x4e391ef7 // and v23.16b, v23.16b, v25.16b
+	JMP of12link
+
+of12vector10:
+	FMOVS -28(R7), F24
+	WORD $0x4e040718 // dup v24.4s, v24.s[0]
+	WORD $0x6ea0e700 // fcmgt v0.4s, v24.4s, v0.4s
+	WORD $0x6ea1e701 // fcmgt v1.4s, v24.4s, v1.4s
+	FLDPQ 0(R9), (F25, F26)
+	WORD $0x4e391c00 // and v0.16b, v0.16b, v25.16b
+	WORD $0x4e3a1c21 // and v1.16b, v1.16b, v26.16b
+	WORD $0x6ea2e702 // fcmgt v2.4s, v24.4s, v2.4s
+	WORD $0x6ea3e703 // fcmgt v3.4s, v24.4s, v3.4s
+	FLDPQ 32(R9), (F25, F26)
+	WORD $0x4e391c42 // and v2.16b, v2.16b, v25.16b
+	WORD $0x4e3a1c63 // and v3.16b, v3.16b, v26.16b
+	WORD $0x6ea4e704 // fcmgt v4.4s, v24.4s, v4.4s
+	WORD $0x6ea5e705 // fcmgt v5.4s, v24.4s, v5.4s
+	FLDPQ 64(R9), (F25, F26)
+	WORD $0x4e391c84 // and v4.16b, v4.16b, v25.16b
+	WORD $0x4e3a1ca5 // and v5.16b, v5.16b, v26.16b
+	WORD $0x6ea6e706 // fcmgt v6.4s, v24.4s, v6.4s
+	WORD $0x6ea7e707 // fcmgt v7.4s, v24.4s, v7.4s
+	FLDPQ 96(R9), (F25, F26)
+	WORD $0x4e391cc6 // and v6.16b, v6.16b, v25.16b
+	WORD $0x4e3a1ce7 // and v7.16b, v7.16b, v26.16b
+	WORD $0x6ea8e708 // fcmgt v8.4s, v24.4s, v8.4s
+	WORD $0x6ea9e709 // fcmgt v9.4s, v24.4s, v9.4s
+	FLDPQ 128(R9), (F25, F26)
+	WORD $0x4e391d08 // and v8.16b, v8.16b, v25.16b
+	WORD $0x4e3a1d29 // and v9.16b, v9.16b, v26.16b
+	WORD $0x6eaae70a // fcmgt v10.4s, v24.4s, v10.4s
+	WORD $0x6eabe70b // fcmgt v11.4s, v24.4s, v11.4s
+	FLDPQ 160(R9), (F25, F26)
+	WORD $0x4e391d4a // and v10.16b, v10.16b, v25.16b
+	WORD $0x4e3a1d6b // and v11.16b, v11.16b, v26.16b
+	WORD $0x6eace70c // fcmgt v12.4s, v24.4s, v12.4s
+	WORD $0x6eade70d // fcmgt v13.4s, v24.4s, v13.4s
+	FLDPQ 192(R9), (F25, F26)
+	WORD $0x4e391d8c // and v12.16b, v12.16b, v25.16b
+	WORD $0x4e3a1dad // and v13.16b, v13.16b, v26.16b
+	WORD $0x6eaee70e // fcmgt v14.4s, v24.4s, v14.4s
+	WORD $0x6eafe70f // fcmgt v15.4s, v24.4s, v15.4s
+	FLDPQ 224(R9), (F25, F26)
+	WORD $0x4e391dce // and v14.16b, v14.16b, v25.16b
+	WORD $0x4e3a1def // and v15.16b, v15.16b, v26.16b
+	WORD $0x6eb0e710 // fcmgt v16.4s, v24.4s, v16.4s
+	WORD $0x6eb1e711 // fcmgt v17.4s, v24.4s, v17.4s
+	FLDPQ 256(R9), (F25, F26)
+	WORD $0x4e391e10 // and v16.16b, v16.16b, v25.16b
+	WORD $0x4e3a1e31 // and v17.16b, v17.16b, v26.16b
+	WORD $0x6eb2e712 // fcmgt v18.4s, v24.4s, v18.4s
+	WORD $0x6eb3e713 // fcmgt v19.4s, v24.4s, v19.4s
+	FLDPQ 288(R9), (F25, F26)
+	WORD $0x4e391e52 // and v18.16b, v18.16b, v25.16b
+	WORD $0x4e3a1e73 // and v19.16b, v19.16b, v26.16b
+	WORD $0x6eb4e714 // fcmgt v20.4s, v24.4s, v20.4s
+	WORD $0x6eb5e715 // fcmgt v21.4s, v24.4s, v21.4s
+	FLDPQ 320(R9), (F25, F26)
+	WORD $0x4e391e94 // and v20.16b, v20.16b, v25.16b
+	WORD $0x4e3a1eb5 // and v21.16b, v21.16b, v26.16b
+	WORD $0x6eb6e716 // fcmgt v22.4s, v24.4s, v22.4s
+	WORD $0x6eb7e717 // fcmgt v23.4s, v24.4s, v23.4s
+	FLDPQ 352(R9), (F24, F25)
+	WORD $0x4e381ed6 // and v22.16b, v22.16b, v24.16b
+	WORD $0x4e391ef7 // and v23.16b, v23.16b, v25.16b
+	JMP of12link
+
+of12vector11:
+	FMOVS -28(R7), F24
+	WORD $0x4e040718 // dup v24.4s, v24.s[0]
+	WORD $0x6e20e700 // fcmge v0.4s, v24.4s, v0.4s
+	WORD $0x6e21e701 // fcmge v1.4s, v24.4s, v1.4s
+	FLDPQ 0(R9), (F25, F26)
+	WORD $0x4e601f20 // bic v0.16b, v25.16b, v0.16b
+	WORD $0x4e611f41 // bic v1.16b, v26.16b, v1.16b
+	WORD $0x6e22e702 // fcmge v2.4s, v24.4s, v2.4s
+	WORD $0x6e23e703 // fcmge v3.4s, v24.4s, v3.4s
+	FLDPQ 32(R9), (F25, F26)
+	WORD $0x4e621f22 // bic v2.16b, v25.16b, v2.16b
+	WORD $0x4e631f43 // bic v3.16b, v26.16b, v3.16b
+	WORD $0x6e24e704 // fcmge v4.4s, v24.4s, v4.4s
+	WORD $0x6e25e705 // fcmge v5.4s, v24.4s, v5.4s
+	FLDPQ 64(R9), (F25, F26)
+	WORD $0x4e641f24 // bic v4.16b, v25.16b, v4.16b
+	WORD $0x4e651f45 // bic v5.16b, v26.16b, v5.16b
+	WORD $0x6e26e706 // fcmge v6.4s, v24.4s, v6.4s
+	WORD $0x6e27e707 // fcmge v7.4s, v24.4s, v7.4s
+	FLDPQ 96(R9), (F25, F26)
+	WORD $0x4e661f26 // bic v6.16b, v25.16b, v6.16b
+	WORD $0x4e671f47 // bic v7.16b, v26.16b, v7.16b
+	WORD $0x6e28e708 // fcmge v8.4s, v24.4s, v8.4s
+	WORD $0x6e29e709 // fcmge v9.4s, v24.4s, v9.4s
+	FLDPQ 128(R9), (F25, F26)
+	WORD $0x4e681f28 // bic v8.16b, v25.16b, v8.16b
+	WORD $0x4e691f49 // bic v9.16b, v26.16b, v9.16b
+	WORD $0x6e2ae70a // fcmge v10.4s, v24.4s, v10.4s
+	WORD $0x6e2be70b // fcmge v11.4s, v24.4s, v11.4s
+	FLDPQ 160(R9), (F25, F26)
+	WORD $0x4e6a1f2a // bic v10.16b, v25.16b, v10.16b
+	WORD $0x4e6b1f4b // bic v11.16b, v26.16b, v11.16b
+	WORD $0x6e2ce70c // fcmge v12.4s, v24.4s, v12.4s
+	WORD $0x6e2de70d // fcmge v13.4s, v24.4s, v13.4s
+	FLDPQ 192(R9), (F25, F26)
+	WORD $0x4e6c1f2c // bic v12.16b, v25.16b, v12.16b
+	WORD $0x4e6d1f4d // bic v13.16b, v26.16b, v13.16b
+	WORD $0x6e2ee70e // fcmge v14.4s, v24.4s, v14.4s
+	WORD $0x6e2fe70f // fcmge v15.4s, v24.4s, v15.4s
+	FLDPQ 224(R9), (F25, F26)
+	WORD $0x4e6e1f2e // bic v14.16b, v25.16b, v14.16b
+	WORD $0x4e6f1f4f // bic v15.16b, v26.16b, v15.16b
+	WORD $0x6e30e710 // fcmge v16.4s, v24.4s, v16.4s
+	WORD $0x6e31e711 // fcmge v17.4s, v24.4s, v17.4s
+	FLDPQ 256(R9), (F25, F26)
+	WORD $0x4e701f30 // bic v16.16b, v25.16b, v16.16b
+	WORD $0x4e711f51 // bic v17.16b, v26.16b, v17.16b
+	WORD $0x6e32e712 // fcmge v18.4s, v24.4s, v18.4s
+	WORD $0x6e33e713 // fcmge v19.4s, v24.4s, v19.4s
+	FLDPQ 288(R9), (F25, F26)
+	WORD $0x4e721f32 // bic v18.16b, v25.16b, v18.16b
+	WORD $0x4e731f53 // bic v19.16b, v26.16b, v19.16b
+	WORD $0x6e34e714 // fcmge v20.4s, v24.4s, v20.4s
+	WORD $0x6e35e715 // fcmge v21.4s, v24.4s, v21.4s
+	FLDPQ 320(R9), (F25, F26)
+	WORD $0x4e741f34 // bic v20.16b, v25.16b, v20.16b
+	WORD $0x4e751f55 // bic v21.16b, v26.16b, v21.16b
+	WORD $0x6e36e716 // fcmge v22.4s, v24.4s, v22.4s
+	WORD $0x6e37e717 // fcmge v23.4s, v24.4s, v23.4s
+	FLDPQ 352(R9), (F24, F25)
+	WORD $0x4e761f16 // bic v22.16b, v24.16b, v22.16b
+	WORD $0x4e771f37 // bic v23.16b, v25.16b, v23.16b
+	JMP of12link
+
+of12vector12:
 	WORD $0x6e20dc00 // fmul v0.4s, v0.4s, v0.4s
 	WORD $0x6e21dc21 // fmul v1.4s, v1.4s, v1.4s
 	WORD $0x6e22dc42 // fmul v2.4s, v2.4s, v2.4s
@@ -60897,9 +61261,9 @@ of12vector7:
 	WORD $0x6e37def7 // fmul v23.4s, v23.4s, v23.4s
 	JMP of12link
 
-of12vector8:
+of12vector13:
 	WORD $0x6f00e418 // movi v24.2d, #0x0
-	FMOVD (R8)(R3), F25
+	FMOVD (R10)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60907,8 +61271,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1c00 // bic v0.16b, v0.16b, v26.16b
 	WORD $0x4e791c21 // bic v1.16b, v1.16b, v25.16b
-	ADD $8, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $8, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60916,8 +61280,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1c42 // bic v2.16b, v2.16b, v26.16b
 	WORD $0x4e791c63 // bic v3.16b, v3.16b, v25.16b
-	ADD $16, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $16, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60925,8 +61289,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1c84 // bic v4.16b, v4.16b, v26.16b
 	WORD $0x4e791ca5 // bic v5.16b, v5.16b, v25.16b
-	ADD $24, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $24, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60934,8 +61298,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1cc6 // bic v6.16b, v6.16b, v26.16b
 	WORD $0x4e791ce7 // bic v7.16b, v7.16b, v25.16b
-	ADD $32, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $32, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60943,8 +61307,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1d08 // bic v8.16b, v8.16b, v26.16b
 	WORD $0x4e791d29 // bic v9.16b, v9.16b, v25.16b
-	ADD $40, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $40, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60952,8 +61316,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1d4a // bic v10.16b, v10.16b, v26.16b
 	WORD $0x4e791d6b // bic v11.16b, v11.16b, v25.16b
-	ADD $48, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $48, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60961,8 +61325,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1d8c // bic v12.16b, v12.16b, v26.16b
 	WORD $0x4e791dad // bic v13.16b, v13.16b, v25.16b
-	ADD $56, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $56, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60970,8 +61334,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1dce // bic v14.16b, v14.16b, v26.16b
 	WORD $0x4e791def // bic v15.16b, v15.16b, v25.16b
-	ADD $64, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $64, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60979,8 +61343,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1e10 // bic v16.16b, v16.16b, v26.16b
 	WORD $0x4e791e31 // bic v17.16b, v17.16b, v25.16b
-	ADD $72, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $72, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60988,8 +61352,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1e52 // bic v18.16b, v18.16b, v26.16b
 	WORD $0x4e791e73 // bic v19.16b, v19.16b, v25.16b
-	ADD $80, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $80, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -60997,8 +61361,8 @@ of12vector8:
 	WORD $0x6eb88f39 // cmeq v25.4s, v25.4s, v24.4s
 	WORD $0x4e7a1e94 // bic v20.16b, v20.16b, v26.16b
 	WORD $0x4e791eb5 // bic v21.16b, v21.16b, v25.16b
-	ADD $88, R8, R6
-	FMOVD (R6)(R3), F25
+	ADD $88, R10, R8
+	FMOVD (R8)(R3), F25
 	WORD $0x2f08a739 // uxtl v25.8h, v25.8b
 	WORD $0x2f10a73a // uxtl v26.4s, v25.4h
 	WORD $0x6f10a739 // uxtl2 v25.4s, v25.8h
@@ -61008,8 +61372,8 @@ of12vector8:
 	WORD $0x4e781ef7 // bic v23.16b, v23.16b, v24.16b
 	JMP of12link
 
-of12vector9:
-	FLDPQ 0(R7), (F24, F25)
+of12vector14:
+	FLDPQ 0(R9), (F24, F25)
 	WORD $0x4e38f41a // fmax v26.4s, v0.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f43b // fmax v27.4s, v1.4s, v25.4s
@@ -61018,7 +61382,7 @@ of12vector9:
 	WORD $0x6e601f1c // bsl v28.16b, v24.16b, v0.16b
 	WORD $0x6ea1e738 // fcmgt v24.4s, v25.4s, v1.4s
 	WORD $0x6e611f38 // bsl v24.16b, v25.16b, v1.16b
-	FLDPQ 0(R7), (F25, F29)
+	FLDPQ 0(R9), (F25, F29)
 	WORD $0x6eb9e41e // fcmgt v30.4s, v0.4s, v25.4s
 	WORD $0x6e791c1e // bsl v30.16b, v0.16b, v25.16b
 	WORD $0x6ebde420 // fcmgt v0.4s, v1.4s, v29.4s
@@ -61027,7 +61391,7 @@ of12vector9:
 	WORD $0x4e381c18 // and v24.16b, v0.16b, v24.16b
 	WORD $0x4efa1c20 // orn v0.16b, v1.16b, v26.16b
 	WORD $0x4efb1f01 // orn v1.16b, v24.16b, v27.16b
-	FLDPQ 32(R7), (F24, F25)
+	FLDPQ 32(R9), (F24, F25)
 	WORD $0x4e38f45a // fmax v26.4s, v2.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f47b // fmax v27.4s, v3.4s, v25.4s
@@ -61036,7 +61400,7 @@ of12vector9:
 	WORD $0x6e621f1c // bsl v28.16b, v24.16b, v2.16b
 	WORD $0x6ea3e738 // fcmgt v24.4s, v25.4s, v3.4s
 	WORD $0x6e631f38 // bsl v24.16b, v25.16b, v3.16b
-	FLDPQ 32(R7), (F25, F29)
+	FLDPQ 32(R9), (F25, F29)
 	WORD $0x6eb9e45e // fcmgt v30.4s, v2.4s, v25.4s
 	WORD $0x6e791c5e // bsl v30.16b, v2.16b, v25.16b
 	WORD $0x6ebde462 // fcmgt v2.4s, v3.4s, v29.4s
@@ -61045,7 +61409,7 @@ of12vector9:
 	WORD $0x4e381c58 // and v24.16b, v2.16b, v24.16b
 	WORD $0x4efa1c62 // orn v2.16b, v3.16b, v26.16b
 	WORD $0x4efb1f03 // orn v3.16b, v24.16b, v27.16b
-	FLDPQ 64(R7), (F24, F25)
+	FLDPQ 64(R9), (F24, F25)
 	WORD $0x4e38f49a // fmax v26.4s, v4.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f4bb // fmax v27.4s, v5.4s, v25.4s
@@ -61054,7 +61418,7 @@ of12vector9:
 	WORD $0x6e641f1c // bsl v28.16b, v24.16b, v4.16b
 	WORD $0x6ea5e738 // fcmgt v24.4s, v25.4s, v5.4s
 	WORD $0x6e651f38 // bsl v24.16b, v25.16b, v5.16b
-	FLDPQ 64(R7), (F25, F29)
+	FLDPQ 64(R9), (F25, F29)
 	WORD $0x6eb9e49e // fcmgt v30.4s, v4.4s, v25.4s
 	WORD $0x6e791c9e // bsl v30.16b, v4.16b, v25.16b
 	WORD $0x6ebde4a4 // fcmgt v4.4s, v5.4s, v29.4s
@@ -61063,7 +61427,7 @@ of12vector9:
 	WORD $0x4e381c98 // and v24.16b, v4.16b, v24.16b
 	WORD $0x4efa1ca4 // orn v4.16b, v5.16b, v26.16b
 	WORD $0x4efb1f05 // orn v5.16b, v24.16b, v27.16b
-	FLDPQ 96(R7), (F24, F25)
+	FLDPQ 96(R9), (F24, F25)
 	WORD $0x4e38f4da // fmax v26.4s, v6.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f4fb // fmax v27.4s, v7.4s, v25.4s
@@ -61072,7 +61436,7 @@ of12vector9:
 	WORD $0x6e661f1c // bsl v28.16b, v24.16b, v6.16b
 	WORD $0x6ea7e738 // fcmgt v24.4s, v25.4s, v7.4s
 	WORD $0x6e671f38 // bsl v24.16b, v25.16b, v7.16b
-	FLDPQ 96(R7), (F25, F29)
+	FLDPQ 96(R9), (F25, F29)
 	WORD $0x6eb9e4de // fcmgt v30.4s, v6.4s, v25.4s
 	WORD $0x6e791cde // bsl v30.16b, v6.16b, v25.16b
 	WORD $0x6ebde4e6 // fcmgt v6.4s, v7.4s, v29.4s
@@ -61081,7 +61445,7 @@ of12vector9:
 	WORD $0x4e381cd8 // and v24.16b, v6.16b, v24.16b
 	WORD $0x4efa1ce6 // orn v6.16b, v7.16b, v26.16b
 	WORD $0x4efb1f07 // orn v7.16b, v24.16b, v27.16b
-	FLDPQ 128(R7), (F24, F25)
+	FLDPQ 128(R9), (F24, F25)
 	WORD $0x4e38f51a // fmax v26.4s, v8.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f53b // fmax v27.4s, v9.4s, v25.4s
@@ -61090,7 +61454,7 @@ of12vector9:
 	WORD $0x6e681f1c // bsl v28.16b, v24.16b, v8.16b
 	WORD $0x6ea9e738 // fcmgt v24.4s, v25.4s, v9.4s
 	WORD $0x6e691f38 // bsl v24.16b, v25.16b, v9.16b
-	FLDPQ 128(R7), (F25, F29)
+	FLDPQ 128(R9), (F25, F29)
 	WORD $0x6eb9e51e // fcmgt v30.4s, v8.4s, v25.4s
 	WORD $0x6e791d1e // bsl v30.16b, v8.16b, v25.16b
 	WORD $0x6ebde528 // fcmgt v8.4s, v9.4s, v29.4s
@@ -61099,7 +61463,7 @@ of12vector9:
 	WORD $0x4e381d18 // and v24.16b, v8.16b, v24.16b
 	WORD $0x4efa1d28 // orn v8.16b, v9.16b, v26.16b
 	WORD $0x4efb1f09 // orn v9.16b, v24.16b, v27.16b
-	FLDPQ 160(R7), (F24, F25)
+	FLDPQ 160(R9), (F24, F25)
 	WORD $0x4e38f55a // fmax v26.4s, v10.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f57b // fmax v27.4s, v11.4s, v25.4s
@@ -61108,7 +61472,7 @@ of12vector9:
 	WORD $0x6e6a1f1c // bsl v28.16b, v24.16b, v10.16b
 	WORD $0x6eabe738 // fcmgt v24.4s, v25.4s, v11.4s
 	WORD $0x6e6b1f38 // bsl v24.16b, v25.16b, v11.16b
-	FLDPQ 160(R7), (F25, F29)
+	FLDPQ 160(R9), (F25, F29)
 	WORD $0x6eb9e55e // fcmgt v30.4s, v10.4s, v25.4s
 	WORD $0x6e791d5e // bsl v30.16b, v10.16b, v25.16b
 	WORD $0x6ebde56a // fcmgt v10.4s, v11.4s, v29.4s
@@ -61117,7 +61481,7 @@ of12vector9:
 	WORD $0x4e381d58 // and v24.16b, v10.16b, v24.16b
 	WORD $0x4efa1d6a // orn v10.16b, v11.16b, v26.16b
 	WORD $0x4efb1f0b // orn v11.16b, v24.16b, v27.16b
-	FLDPQ 192(R7), (F24, F25)
+	FLDPQ 192(R9), (F24, F25)
 	WORD $0x4e38f59a // fmax v26.4s, v12.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f5bb // fmax v27.4s, v13.4s, v25.4s
@@ -61126,7 +61490,7 @@ of12vector9:
 	WORD $0x6e6c1f1c // bsl v28.16b, v24.16b, v12.16b
 	WORD $0x6eade738 // fcmgt v24.4s, v25.4s, v13.4s
 	WORD $0x6e6d1f38 // bsl v24.16b, v25.16b, v13.16b
-	FLDPQ 192(R7), (F25, F29)
+	FLDPQ 192(R9), (F25, F29)
 	WORD $0x6eb9e59e // fcmgt v30.4s, v12.4s, v25.4s
 	WORD $0x6e791d9e // bsl v30.16b, v12.16b, v25.16b
 	WORD $0x6ebde5ac // fcmgt v12.4s, v13.4s, v29.4s
@@ -61135,7 +61499,7 @@ of12vector9:
 	WORD $0x4e381d98 // and v24.16b, v12.16b, v24.16b
 	WORD $0x4efa1dac // orn v12.16b, v13.16b, v26.16b
 	WORD $0x4efb1f0d // orn v13.16b, v24.16b, v27.16b
-	FLDPQ 224(R7), (F24, F25)
+	FLDPQ 224(R9), (F24, F25)
 	WORD $0x4e38f5da // fmax v26.4s, v14.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f5fb // fmax v27.4s, v15.4s, v25.4s
@@ -61144,7 +61508,7 @@ of12vector9:
 	WORD $0x6e6e1f1c // bsl v28.16b, v24.16b, v14.16b
 	WORD $0x6eafe738 // fcmgt v24.4s, v25.4s, v15.4s
 	WORD $0x6e6f1f38 // bsl v24.16b, v25.16b, v15.16b
-	FLDPQ 224(R7), (F25, F29)
+	FLDPQ 224(R9), (F25, F29)
 	WORD $0x6eb9e5de // fcmgt v30.4s, v14.4s, v25.4s
 	WORD $0x6e791dde // bsl v30.16b, v14.16b, v25.16b
 	WORD $0x6ebde5ee // fcmgt v14.4s, v15.4s, v29.4s
@@ -61153,7 +61517,7 @@ of12vector9:
 	WORD $0x4e381dd8 // and v24.16b, v14.16b, v24.16b
 	WORD $0x4efa1dee // orn v14.16b, v15.16b, v26.16b
 	WORD $0x4efb1f0f // orn v15.16b, v24.16b, v27.16b
-	FLDPQ 256(R7), (F24, F25)
+	FLDPQ 256(R9), (F24, F25)
 	WORD $0x4e38f61a // fmax v26.4s, v16.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f63b // fmax v27.4s, v17.4s, v25.4s
@@ -61162,7 +61526,7 @@ of12vector9:
 	WORD $0x6e701f1c // bsl v28.16b, v24.16b, v16.16b
 	WORD $0x6eb1e738 // fcmgt v24.4s, v25.4s, v17.4s
 	WORD $0x6e711f38 // bsl v24.16b, v25.16b, v17.16b
-	FLDPQ 256(R7), (F25, F29)
+	FLDPQ 256(R9), (F25, F29)
 	WORD $0x6eb9e61e // fcmgt v30.4s, v16.4s, v25.4s
 	WORD $0x6e791e1e // bsl v30.16b, v16.16b, v25.16b
 	WORD $0x6ebde630 // fcmgt v16.4s, v17.4s, v29.4s
@@ -61171,7 +61535,7 @@ of12vector9:
 	WORD $0x4e381e18 // and v24.16b, v16.16b, v24.16b
 	WORD $0x4efa1e30 // orn v16.16b, v17.16b, v26.16b
 	WORD $0x4efb1f11 // orn v17.16b, v24.16b, v27.16b
-	FLDPQ 288(R7), (F24, F25)
+	FLDPQ 288(R9), (F24, F25)
 	WORD $0x4e38f65a // fmax v26.4s, v18.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f67b // fmax v27.4s, v19.4s, v25.4s
@@ -61180,7 +61544,7 @@ of12vector9:
 	WORD $0x6e721f1c // bsl v28.16b, v24.16b, v18.16b
 	WORD $0x6eb3e738 // fcmgt v24.4s, v25.4s, v19.4s
 	WORD $0x6e731f38 // bsl v24.16b, v25.16b, v19.16b
-	FLDPQ 288(R7), (F25, F29)
+	FLDPQ 288(R9), (F25, F29)
 	WORD $0x6eb9e65e // fcmgt v30.4s, v18.4s, v25.4s
 	WORD $0x6e791e5e // bsl v30.16b, v18.16b, v25.16b
 	WORD $0x6ebde672 // fcmgt v18.4s, v19.4s, v29.4s
@@ -61189,7 +61553,7 @@ of12vector9:
 	WORD $0x4e381e58 // and v24.16b, v18.16b, v24.16b
 	WORD $0x4efa1e72 // orn v18.16b, v19.16b, v26.16b
 	WORD $0x4efb1f13 // orn v19.16b, v24.16b, v27.16b
-	FLDPQ 320(R7), (F24, F25)
+	FLDPQ 320(R9), (F24, F25)
 	WORD $0x4e38f69a // fmax v26.4s, v20.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f6bb // fmax v27.4s, v21.4s, v25.4s
@@ -61198,7 +61562,7 @@ of12vector9:
 	WORD $0x6e741f1c // bsl v28.16b, v24.16b, v20.16b
 	WORD $0x6eb5e738 // fcmgt v24.4s, v25.4s, v21.4s
 	WORD $0x6e751f38 // bsl v24.16b, v25.16b, v21.16b
-	FLDPQ 320(R7), (F25, F29)
+	FLDPQ 320(R9), (F25, F29)
 	WORD $0x6eb9e69e // fcmgt v30.4s, v20.4s, v25.4s
 	WORD $0x6e791e9e // bsl v30.16b, v20.16b, v25.16b
 	WORD $0x6ebde6b4 // fcmgt v20.4s, v21.4s, v29.4s
@@ -61207,7 +61571,7 @@ of12vector9:
 	WORD $0x4e381e98 // and v24.16b, v20.16b, v24.16b
 	WORD $0x4efa1eb4 // orn v20.16b, v21.16b, v26.16b
 	WORD $0x4efb1f15 // orn v21.16b, v24.16b, v27.16b
-	FLDPQ 352(R7), (F24, F25)
+	FLDPQ 352(R9), (F24, F25)
 	WORD $0x4e38f6da // fmax v26.4s, v22.4s, v24.4s
 	WORD $0x4e3ae75a // fcmeq v26.4s, v26.4s, v26.4s
 	WORD $0x4e39f6fb // fmax v27.4s, v23.4s, v25.4s
@@ -61216,7 +61580,7 @@ of12vector9:
 	WORD $0x6e761f1c // bsl v28.16b, v24.16b, v22.16b
 	WORD $0x6eb7e738 // fcmgt v24.4s, v25.4s, v23.4s
 	WORD $0x6e771f38 // bsl v24.16b, v25.16b, v23.16b
-	FLDPQ 352(R7), (F25, F29)
+	FLDPQ 352(R9), (F25, F29)
 	WORD $0x6eb9e6de // fcmgt v30.4s, v22.4s, v25.4s
 	WORD $0x6e791ede // bsl v30.16b, v22.16b, v25.16b
 	WORD $0x6ebde6f6 // fcmgt v22.4s, v23.4s, v29.4s
@@ -61227,145 +61591,145 @@ of12vector9:
 	WORD $0x4efb1f17 // orn v23.16b, v24.16b, v27.16b
 	JMP of12link
 
-of12vector10:
-	FLDPQ 0(R7), (F24, F25)
+of12vector15:
+	FLDPQ 0(R9), (F24, F25)
 	WORD $0x6eb8e41a // fcmgt v26.4s, v0.4s, v24.4s
 	WORD $0x6e601f1a // bsl v26.16b, v24.16b, v0.16b
 	WORD $0x6eb9e438 // fcmgt v24.4s, v1.4s, v25.4s
 	WORD $0x6e611f38 // bsl v24.16b, v25.16b, v1.16b
-	FLDPQ 0(R7), (F25, F27)
+	FLDPQ 0(R9), (F25, F27)
 	WORD $0x6ea0e73c // fcmgt v28.4s, v25.4s, v0.4s
 	WORD $0x6e791c1c // bsl v28.16b, v0.16b, v25.16b
 	WORD $0x6ea1e779 // fcmgt v25.4s, v27.4s, v1.4s
 	WORD $0x6e7b1c39 // bsl v25.16b, v1.16b, v27.16b
 	WORD $0x4eba1f80 // orr v0.16b, v28.16b, v26.16b
 	WORD $0x4eb81f21 // orr v1.16b, v25.16b, v24.16b
-	FLDPQ 32(R7), (F24, F25)
+	FLDPQ 32(R9), (F24, F25)
 	WORD $0x6eb8e45a // fcmgt v26.4s, v2.4s, v24.4s
 	WORD $0x6e621f1a // bsl v26.16b, v24.16b, v2.16b
 	WORD $0x6eb9e478 // fcmgt v24.4s, v3.4s, v25.4s
 	WORD $0x6e631f38 // bsl v24.16b, v25.16b, v3.16b
-	FLDPQ 32(R7), (F25, F27)
+	FLDPQ 32(R9), (F25, F27)
 	WORD $0x6ea2e73c // fcmgt v28.4s, v25.4s, v2.4s
 	WORD $0x6e791c5c // bsl v28.16b, v2.16b, v25.16b
 	WORD $0x6ea3e779 // fcmgt v25.4s, v27.4s, v3.4s
 	WORD $0x6e7b1c79 // bsl v25.16b, v3.16b, v27.16b
 	WORD $0x4eba1f82 // orr v2.16b, v28.16b, v26.16b
 	WORD $0x4eb81f23 // orr v3.16b, v25.16b, v24.16b
-	FLDPQ 64(R7), (F24, F25)
+	FLDPQ 64(R9), (F24, F25)
 	WORD $0x6eb8e49a // fcmgt v26.4s, v4.4s, v24.4s
 	WORD $0x6e641f1a // bsl v26.16b, v24.16b, v4.16b
 	WORD $0x6eb9e4b8 // fcmgt v24.4s, v5.4s, v25.4s
 	WORD $0x6e651f38 // bsl v24.16b, v25.16b, v5.16b
-	FLDPQ 64(R7), (F25, F27)
+	FLDPQ 64(R9), (F25, F27)
 	WORD $0x6ea4e73c // fcmgt v28.4s, v25.4s, v4.4s
 	WORD $0x6e791c9c // bsl v28.16b, v4.16b, v25.16b
 	WORD $0x6ea5e779 // fcmgt v25.4s, v27.4s, v5.4s
 	WORD $0x6e7b1cb9 // bsl v25.16b, v5.16b, v27.16b
 	WORD $0x4eba1f84 // orr v4.16b, v28.16b, v26.16b
 	WORD $0x4eb81f25 // orr v5.16b, v25.16b, v24.16b
-	FLDPQ 96(R7), (F24, F25)
+	FLDPQ 96(R9), (F24, F25)
 	WORD $0x6eb8e4da // fcmgt v26.4s, v6.4s, v24.4s
 	WORD $0x6e661f1a // bsl v26.16b, v24.16b, v6.16b
 	WORD $0x6eb9e4f8 // fcmgt v24.4s, v7.4s, v25.4s
 	WORD $0x6e671f38 // bsl v24.16b, v25.16b, v7.16b
-	FLDPQ 96(R7), (F25, F27)
+	FLDPQ 96(R9), (F25, F27)
 	WORD $0x6ea6e73c // fcmgt v28.4s, v25.4s, v6.4s
 	WORD $0x6e791cdc // bsl v28.16b, v6.16b, v25.16b
 	WORD $0x6ea7e779 // fcmgt v25.4s, v27.4s, v7.4s
 	WORD $0x6e7b1cf9 // bsl v25.16b, v7.16b, v27.16b
 	WORD $0x4eba1f86 // orr v6.16b, v28.16b, v26.16b
 	WORD $0x4eb81f27 // orr v7.16b, v25.16b, v24.16b
-	FLDPQ 128(R7), (F24, F25)
+	FLDPQ 128(R9), (F24, F25)
 	WORD $0x6eb8e51a // fcmgt v26.4s, v8.4s, v24.4s
 	WORD $0x6e681f1a // bsl v26.16b, v24.16b, v8.16b
 	WORD $0x6eb9e538 // fcmgt v24.4s, v9.4s, v25.4s
 	WORD $0x6e691f38 // bsl v24.16b, v25.16b, v9.16b
-	FLDPQ 128(R7), (F25, F27)
+	FLDPQ 128(R9), (F25, F27)
 	WORD $0x6ea8e73c // fcmgt v28.4s, v25.4s, v8.4s
 	WORD $0x6e791d1c // bsl v28.16b, v8.16b, v25.16b
 	WORD $0x6ea9e779 // fcmgt v25.4s, v27.4s, v9.4s
 	WORD $0x6e7b1d39 // bsl v25.16b, v9.16b, v27.16b
 	WORD $0x4eba1f88 // orr v8.16b, v28.16b, v26.16b
 	WORD $0x4eb81f29 // orr v9.16b, v25.16b, v24.16b
-	FLDPQ 160(R7), (F24, F25)
+	FLDPQ 160(R9), (F24, F25)
 	WORD $0x6eb8e55a // fcmgt v26.4s, v10.4s, v24.4s
 	WORD $0x6e6a1f1a // bsl v26.16b, v24.16b, v10.16b
 	WORD $0x6eb9e578 // fcmgt v24.4s, v11.4s, v25.4s
 	WORD $0x6e6b1f38 // bsl v24.16b, v25.16b, v11.16b
-	FLDPQ 160(R7), (F25, F27)
+	FLDPQ 160(R9), (F25, F27)
 	WORD $0x6eaae73c // fcmgt v28.4s, v25.4s, v10.4s
 	WORD $0x6e791d5c // bsl v28.16b, v10.16b, v25.16b
 	WORD $0x6eabe779 // fcmgt v25.4s, v27.4s, v11.4s
 	WORD $0x6e7b1d79 // bsl v25.16b, v11.16b, v27.16b
 	WORD $0x4eba1f8a // orr v10.16b, v28.16b, v26.16b
 	WORD $0x4eb81f2b // orr v11.16b, v25.16b, v24.16b
-	FLDPQ 192(R7), (F24, F25)
+	FLDPQ 192(R9), (F24, F25)
 	WORD $0x6eb8e59a // fcmgt v26.4s, v12.4s, v24.4s
 	WORD $0x6e6c1f1a // bsl v26.16b, v24.16b, v12.16b
 	WORD $0x6eb9e5b8 // fcmgt v24.4s, v13.4s, v25.4s
 	WORD $0x6e6d1f38 // bsl v24.16b, v25.16b, v13.16b
-	FLDPQ 192(R7), (F25, F27)
+	FLDPQ 192(R9), (F25, F27)
 	WORD $0x6eace73c // fcmgt v28.4s, v25.4s, v12.4s
 	WORD $0x6e791d9c // bsl v28.16b, v12.16b, v25.16b
 	WORD $0x6eade779 // fcmgt v25.4s, v27.4s, v13.4s
 	WORD $0x6e7b1db9 // bsl v25.16b, v13.16b, v27.16b
 	WORD $0x4eba1f8c // orr v12.16b, v28.16b, v26.16b
 	WORD $0x4eb81f2d // orr v13.16b, v25.16b, v24.16b
-	FLDPQ 224(R7), (F24, F25)
+	FLDPQ 224(R9), (F24, F25)
 	WORD $0x6eb8e5da // fcmgt v26.4s, v14.4s, v24.4s
 	WORD $0x6e6e1f1a // bsl v26.16b, v24.16b, v14.16b
 	WORD $0x6eb9e5f8 // fcmgt v24.4s, v15.4s, v25.4s
 	WORD $0x6e6f1f38 // bsl v24.16b, v25.16b, v15.16b
-	FLDPQ 224(R7), (F25, F27)
+	FLDPQ 224(R9), (F25, F27)
 	WORD $0x6eaee73c // fcmgt v28.4s, v25.4s, v14.4s
 	WORD $0x6e791ddc // bsl v28.16b, v14.16b, v25.16b
 	WORD $0x6eafe779 // fcmgt v25.4s, v27.4s, v15.4s
 	WORD $0x6e7b1df9 // bsl v25.16b, v15.16b, v27.16b
 	WORD $0x4eba1f8e // orr v14.16b, v28.16b, v26.16b
 	WORD $0x4eb81f2f // orr v15.16b, v25.16b, v24.16b
-	FLDPQ 256(R7), (F24, F25)
+	FLDPQ 256(R9), (F24, F25)
 	WORD $0x6eb8e61a // fcmgt v26.4s, v16.4s, v24.4s
 	WORD $0x6e701f1a // bsl v26.16b, v24.16b, v16.16b
 	WORD $0x6eb9e638 // fcmgt v24.4s, v17.4s, v25.4s
 	WORD $0x6e711f38 // bsl v24.16b, v25.16b, v17.16b
-	FLDPQ 256(R7), (F25, F27)
+	FLDPQ 256(R9), (F25, F27)
 	WORD $0x6eb0e73c // fcmgt v28.4s, v25.4s, v16.4s
 	WORD $0x6e791e1c // bsl v28.16b, v16.16b, v25.16b
 	WORD $0x6eb1e779 // fcmgt v25.4s, v27.4s, v17.4s
 	WORD $0x6e7b1e39 // bsl v25.16b, v17.16b, v27.16b
 	WORD $0x4eba1f90 // orr v16.16b, v28.16b, v26.16b
 	WORD $0x4eb81f31 // orr v17.16b, v25.16b, v24.16b
-	FLDPQ 288(R7), (F24, F25)
+	FLDPQ 288(R9), (F24, F25)
 	WORD $0x6eb8e65a // fcmgt v26.4s, v18.4s, v24.4s
 	WORD $0x6e721f1a // bsl v26.16b, v24.16b, v18.16b
 	WORD $0x6eb9e678 // fcmgt v24.4s, v19.4s, v25.4s
 	WORD $0x6e731f38 // bsl v24.16b, v25.16b, v19.16b
-	FLDPQ 288(R7), (F25, F27)
+	FLDPQ 288(R9), (F25, F27)
 	WORD $0x6eb2e73c // fcmgt v28.4s, v25.4s, v18.4s
 	WORD $0x6e791e5c // bsl v28.16b, v18.16b, v25.16b
 	WORD $0x6eb3e779 // fcmgt v25.4s, v27.4s, v19.4s
 	WORD $0x6e7b1e79 // bsl v25.16b, v19.16b, v27.16b
 	WORD $0x4eba1f92 // orr v18.16b, v28.16b, v26.16b
 	WORD $0x4eb81f33 // orr v19.16b, v25.16b, v24.16b
-	FLDPQ 320(R7), (F24, F25)
+	FLDPQ 320(R9), (F24, F25)
 	WORD $0x6eb8e69a // fcmgt v26.4s, v20.4s, v24.4s
 	WORD $0x6e741f1a // bsl v26.16b, v24.16b, v20.16b
 	WORD $0x6eb9e6b8 // fcmgt v24.4s, v21.4s, v25.4s
 	WORD $0x6e751f38 // bsl v24.16b, v25.16b, v21.16b
-	FLDPQ 320(R7), (F25, F27)
+	FLDPQ 320(R9), (F25, F27)
 	WORD $0x6eb4e73c // fcmgt v28.4s, v25.4s, v20.4s
 	WORD $0x6e791e9c // bsl v28.16b, v20.16b, v25.16b
 	WORD $0x6eb5e779 // fcmgt v25.4s, v27.4s, v21.4s
 	WORD $0x6e7b1eb9 // bsl v25.16b, v21.16b, v27.16b
 	WORD $0x4eba1f94 // orr v20.16b, v28.16b, v26.16b
 	WORD $0x4eb81f35 // orr v21.16b, v25.16b, v24.16b
-	FLDPQ 352(R7), (F24, F25)
+	FLDPQ 352(R9), (F24, F25)
 	WORD $0x6eb8e6da // fcmgt v26.4s, v22.4s, v24.4s
 	WORD $0x6e761f1a // bsl v26.16b, v24.16b, v22.16b
 	WORD $0x6eb9e6f8 // fcmgt v24.4s, v23.4s, v25.4s
 	WORD $0x6e771f38 // bsl v24.16b, v25.16b, v23.16b
-	FLDPQ 352(R7), (F25, F27)
+	FLDPQ 352(R9), (F25, F27)
 	WORD $0x6eb6e73c // fcmgt v28.4s, v25.4s, v22.4s
 	WORD $0x6e791edc // bsl v28.16b, v22.16b, v25.16b
 	WORD $0x6eb7e779 // fcmgt v25.4s, v27.4s, v23.4s
@@ -61374,85 +61738,85 @@ of12vector10:
 	WORD $0x4eb81f37 // orr v23.16b, v25.16b, v24.16b
 	JMP of12link
 
-of12vector11:
-	FLDPQ 0(R7), (F24, F25)
+of12vector16:
+	FLDPQ 0(R9), (F24, F25)
 	WORD $0x6e38fc00 // fdiv v0.4s, v0.4s, v24.4s
 	WORD $0x6e39fc21 // fdiv v1.4s, v1.4s, v25.4s
-	FLDPQ 32(R7), (F24, F25)
+	FLDPQ 32(R9), (F24, F25)
 	WORD $0x6e38fc42 // fdiv v2.4s, v2.4s, v24.4s
 	WORD $0x6e39fc63 // fdiv v3.4s, v3.4s, v25.4s
-	FLDPQ 64(R7), (F24, F25)
+	FLDPQ 64(R9), (F24, F25)
 	WORD $0x6e38fc84 // fdiv v4.4s, v4.4s, v24.4s
 	WORD $0x6e39fca5 // fdiv v5.4s, v5.4s, v25.4s
-	FLDPQ 96(R7), (F24, F25)
+	FLDPQ 96(R9), (F24, F25)
 	WORD $0x6e38fcc6 // fdiv v6.4s, v6.4s, v24.4s
 	WORD $0x6e39fce7 // fdiv v7.4s, v7.4s, v25.4s
-	FLDPQ 128(R7), (F24, F25)
+	FLDPQ 128(R9), (F24, F25)
 	WORD $0x6e38fd08 // fdiv v8.4s, v8.4s, v24.4s
 	WORD $0x6e39fd29 // fdiv v9.4s, v9.4s, v25.4s
-	FLDPQ 160(R7), (F24, F25)
+	FLDPQ 160(R9), (F24, F25)
 	WORD $0x6e38fd4a // fdiv v10.4s, v10.4s, v24.4s
 	WORD $0x6e39fd6b // fdiv v11.4s, v11.4s, v25.4s
-	FLDPQ 192(R7), (F24, F25)
+	FLDPQ 192(R9), (F24, F25)
 	WORD $0x6e38fd8c // fdiv v12.4s, v12.4s, v24.4s
 	WORD $0x6e39fdad // fdiv v13.4s, v13.4s, v25.4s
-	FLDPQ 224(R7), (F24, F25)
+	FLDPQ 224(R9), (F24, F25)
 	WORD $0x6e38fdce // fdiv v14.4s, v14.4s, v24.4s
 	WORD $0x6e39fdef // fdiv v15.4s, v15.4s, v25.4s
-	FLDPQ 256(R7), (F24, F25)
+	FLDPQ 256(R9), (F24, F25)
 	WORD $0x6e38fe10 // fdiv v16.4s, v16.4s, v24.4s
 	WORD $0x6e39fe31 // fdiv v17.4s, v17.4s, v25.4s
-	FLDPQ 288(R7), (F24, F25)
+	FLDPQ 288(R9), (F24, F25)
 	WORD $0x6e38fe52 // fdiv v18.4s, v18.4s, v24.4s
 	WORD $0x6e39fe73 // fdiv v19.4s, v19.4s, v25.4s
-	FLDPQ 320(R7), (F24, F25)
+	FLDPQ 320(R9), (F24, F25)
 	WORD $0x6e38fe94 // fdiv v20.4s, v20.4s, v24.4s
 	WORD $0x6e39feb5 // fdiv v21.4s, v21.4s, v25.4s
-	FLDPQ 352(R7), (F24, F25)
+	FLDPQ 352(R9), (F24, F25)
 	WORD $0x6e38fed6 // fdiv v22.4s, v22.4s, v24.4s
 	WORD $0x6e39fef7 // fdiv v23.4s, v23.4s, v25.4s
 	JMP of12link
 
-of12vector12:
-	FLDPQ 0(R7), (F24, F25)
+of12vector17:
+	FLDPQ 0(R9), (F24, F25)
 	WORD $0x6e20ff00 // fdiv v0.4s, v24.4s, v0.4s
 	WORD $0x6e21ff21 // fdiv v1.4s, v25.4s, v1.4s
-	FLDPQ 32(R7), (F24, F25)
+	FLDPQ 32(R9), (F24, F25)
 	WORD $0x6e22ff02 // fdiv v2.4s, v24.4s, v2.4s
 	WORD $0x6e23ff23 // fdiv v3.4s, v25.4s, v3.4s
-	FLDPQ 64(R7), (F24, F25)
+	FLDPQ 64(R9), (F24, F25)
 	WORD $0x6e24ff04 // fdiv v4.4s, v24.4s, v4.4s
 	WORD $0x6e25ff25 // fdiv v5.4s, v25.4s, v5.4s
-	FLDPQ 96(R7), (F24, F25)
+	FLDPQ 96(R9), (F24, F25)
 	WORD $0x6e26ff06 // fdiv v6.4s, v24.4s, v6.4s
 	WORD $0x6e27ff27 // fdiv v7.4s, v25.4s, v7.4s
-	FLDPQ 128(R7), (F24, F25)
+	FLDPQ 128(R9), (F24, F25)
 	WORD $0x6e28ff08 // fdiv v8.4s, v24.4s, v8.4s
 	WORD $0x6e29ff29 // fdiv v9.4s, v25.4s, v9.4s
-	FLDPQ 160(R7), (F24, F25)
+	FLDPQ 160(R9), (F24, F25)
 	WORD $0x6e2aff0a // fdiv v10.4s, v24.4s, v10.4s
 	WORD $0x6e2bff2b // fdiv v11.4s, v25.4s, v11.4s
-	FLDPQ 192(R7), (F24, F25)
+	FLDPQ 192(R9), (F24, F25)
 	WORD $0x6e2cff0c // fdiv v12.4s, v24.4s, v12.4s
 	WORD $0x6e2dff2d // fdiv v13.4s, v25.4s, v13.4s
-	FLDPQ 224(R7), (F24, F25)
+	FLDPQ 224(R9), (F24, F25)
 	WORD $0x6e2eff0e // fdiv v14.4s, v24.4s, v14.4s
 	WORD $0x6e2fff2f // fdiv v15.4s, v25.4s, v15.4s
-	FLDPQ 256(R7), (F24, F25)
+	FLDPQ 256(R9), (F24, F25)
 	WORD $0x6e30ff10 // fdiv v16.4s, v24.4s, v16.4s
 	WORD $0x6e31ff31 // fdiv v17.4s, v25.4s, v17.4s
-	FLDPQ 288(R7), (F24, F25)
+	FLDPQ 288(R9), (F24, F25)
 	WORD $0x6e32ff12 // fdiv v18.4s, v24.4s, v18.4s
 	WORD $0x6e33ff33 // fdiv v19.4s, v25.4s, v19.4s
-	FLDPQ 320(R7), (F24, F25)
+	FLDPQ 320(R9), (F24, F25)
 	WORD $0x6e34ff14 // fdiv v20.4s, v24.4s, v20.4s
 	WORD $0x6e35ff35 // fdiv v21.4s, v25.4s, v21.4s
-	FLDPQ 352(R7), (F24, F25)
+	FLDPQ 352(R9), (F24, F25)
 	WORD $0x6e36ff16 // fdiv v22.4s, v24.4s, v22.4s
 	WORD $0x6e37ff37 // fdiv v23.4s, v25.4s, v23.4s
 	JMP of12link
 
-of12vector13:
+of12vector18:
 	WORD $0x6ea1f800 // fsqrt v0.4s, v0.4s
 	WORD $0x6ea1f821 // fsqrt v1.4s, v1.4s
 	WORD $0x6ea1f842 // fsqrt v2.4s, v2.4s
@@ -61480,25 +61844,25 @@ of12vector13:
 	JMP of12link
 
 of12scalar:
-	FMOVS 0(R8), F24
+	FMOVS 0(R10), F24
 	WORD $0x4e040718 // dup v24.4s, v24.s[0]
-	CBZ R6, of12scalar0
-	CMP $1, R6
+	CBZ R8, of12scalar0
+	CMP $1, R8
 	BEQ of12scalar1
-	CMP $2, R6
+	CMP $2, R8
 	BEQ of12scalar2
-	CMP $5, R6
+	CMP $5, R8
 	BEQ of12scalar5
-	CMP $6, R6
+	CMP $6, R8
 	BEQ of12scalar6
-	CMP $9, R6
-	BEQ of12scalar9
-	CMP $10, R6
-	BEQ of12scalar10
-	CMP $11, R6
-	BEQ of12scalar11
-	CMP $12, R6
-	BEQ of12scalar12
+	CMP $14, R8
+	BEQ of12scalar14
+	CMP $15, R8
+	BEQ of12scalar15
+	CMP $16, R8
+	BEQ of12scalar16
+	CMP $17, R8
+	BEQ of12scalar17
 
 of12scalar0:
 	WORD $0x6e38dc00 // fmul v0.4s, v0.4s, v24.4s
@@ -61635,7 +61999,7 @@ of12scalar6:
 	WORD $0x4eb7d717 // fsub v23.4s, v24.4s, v23.4s
 	JMP of12link
 
-of12scalar9:
+of12scalar14:
 	WORD $0x4e38f419 // fmax v25.4s, v0.4s, v24.4s
 	WORD $0x4e39e739 // fcmeq v25.4s, v25.4s, v25.4s
 	WORD $0x4e38f43a // fmax v26.4s, v1.4s, v24.4s
@@ -61830,7 +62194,7 @@ of12scalar9:
 	WORD $0x4efa1f17 // orn v23.16b, v24.16b, v26.16b
 	JMP of12link
 
-of12scalar10:
+of12scalar15:
 	WORD $0x6eb8e419 // fcmgt v25.4s, v0.4s, v24.4s
 	WORD $0x6e601f19 // bsl v25.16b, v24.16b, v0.16b
 	WORD $0x6eb8e43a // fcmgt v26.4s, v1.4s, v24.4s
@@ -61953,7 +62317,7 @@ of12scalar10:
 	WORD $0x4eba1f97 // orr v23.16b, v28.16b, v26.16b
 	JMP of12link
 
-of12scalar11:
+of12scalar16:
 	WORD $0x6e38fc00 // fdiv v0.4s, v0.4s, v24.4s
 	WORD $0x6e38fc21 // fdiv v1.4s, v1.4s, v24.4s
 	WORD $0x6e38fc42 // fdiv v2.4s, v2.4s, v24.4s
@@ -61980,7 +62344,7 @@ of12scalar11:
 	WORD $0x6e38fef7 // fdiv v23.4s, v23.4s, v24.4s
 	JMP of12link
 
-of12scalar12:
+of12scalar17:
 	WORD $0x6e20ff00 // fdiv v0.4s, v24.4s, v0.4s
 	WORD $0x6e21ff01 // fdiv v1.4s, v24.4s, v1.4s
 	WORD $0x6e22ff02 // fdiv v2.4s, v24.4s, v2.4s
@@ -62008,6 +62372,10 @@ of12scalar12:
 	JMP of12link
 
 of12end:
+	ADD $96, R6, R6
+	SUB R5, R6, R7
+	CMP R6, R5
+	CSEL LE, R7, R6, R6
 	ADD $96, R3, R3
 	SUB $96, R4, R4
 	JMP of12
@@ -62025,80 +62393,93 @@ of4:
 	VMOV V0.B16, V5.B16
 	VMOV V0.B16, V6.B16
 	VMOV V0.B16, V7.B16
-	MOVD R1, R5
+	MOVD R1, R7
 
 of4link:
-	CMP R2, R5
+	CMP R2, R7
 	BEQ of4end
-	MOVBU 0(R5), R6
-	MOVBU 1(R5), R7
-	MOVD 8(R5), R8
-	ADD $32, R5, R5
-	CBNZ R7, of4scalar
-	ADD R3<<2, R8, R7
-	CBZ R6, of4vector0
-	CMP $1, R6
+	MOVBU 0(R7), R8
+	MOVBU 1(R7), R9
+	MOVD 8(R7), R10
+	ADD $32, R7, R7
+	CBNZ R9, of4scalar
+	MOVBU -30(R7), R9
+	CMP $0, R9
+	CSEL NE, R6, R3, R9
+	ADD R9<<2, R10, R9
+	CBZ R8, of4vector0
+	CMP $1, R8
 	BEQ of4vector1
-	CMP $2, R6
+	CMP $2, R8
 	BEQ of4vector2
-	CMP $3, R6
+	CMP $3, R8
 	BEQ of4vector3
-	CMP $4, R6
+	CMP $4, R8
 	BEQ of4vector4
-	CMP $5, R6
+	CMP $5, R8
 	BEQ of4vector5
-	CMP $6, R6
+	CMP $6, R8
 	BEQ of4vector6
-	CMP $7, R6
+	CMP $7, R8
 	BEQ of4vector7
-	CMP $8, R6
+	CMP $8, R8
 	BEQ of4vector8
-	CMP $9, R6
+	CMP $9, R8
 	BEQ of4vector9
-	CMP $10, R6
+	CMP $10, R8
 	BEQ of4vector10
-	CMP $11, R6
+	CMP $11, R8
 	BEQ of4vector11
-	CMP $12, R6
+	CMP $12, R8
 	BEQ of4vector12
-	CMP $13, R6
+	CMP $13, R8
 	BEQ of4vector13
+	CMP $14, R8
+	BEQ of4vector14
+	CMP $15, R8
+	BEQ of4vector15
+	CMP $16, R8
+	BEQ of4vector16
+	CMP $17, R8
+	BEQ of4vector17
+	CMP $18, R8
+	BEQ of4vector18
 
 of4vector0:
-	FLDPQ 0(R7), (F8, F9)
+	FLDPQ 0(R9), (F8, F9)
 	WORD $0x6e28dc00 // fmul v0.4s, v0.4s, v8.4s
 	WORD $0x6e29dc21 // fmul v1.4s, v1.4s, v9.4s
-	FLDPQ 32(R7), (F8, F9)
+	FLDPQ 32(R9), (F8, F9)
 	WORD $0x6e28dc42 // fmul v2.4s, v2.4s, v8.4s
 	WORD $0x6e29dc63 // fmul v3.4s, v3.4s, v9.4s
-	FLDPQ 64(R7), (F8, F9)
+	FLDPQ 64(R9), (F8, F9)
 	WORD $0x6e28dc84 // fmul v4.4s, v4.4s, v8.4s
 	WORD $0x6e29dca5 // fmul v5.4s, v5.4s, v9.4s
-	FLDPQ 96(R7), (F8, F9)
+	FLDPQ 96(R9), (F8, F9)
 	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
 	WORD $0x6e29dce7 // fmul v7.4s, v7.4s, v9.4s
 	JMP of4link
 
 of4vector1:
-	FLDPQ 0(R7), (F8, F9)
+	FLDPQ 0(R9), (F8, F9)
 	WORD $0x4e28d400 // fadd v0.4s, v0.4s, v8.4s
 	WORD $0x4e29d421 // fadd v1.4s, v1.4s, v9.4s
-	FLDPQ 32(R7), (F8, F9)
+	FLDPQ 32(R9), (F8, F9)
 	WORD $0x4e28d442 // fadd v2.4s, v2.4s, v8.4s
 	WORD $0x4e29d463 // fadd v3.4s, v3.4s, v9.4s
-	FLDPQ 64(R7), (F8, F9)
+	FLDPQ 64(R9), (F8, F9)
 	WORD $0x4e28d484 // fadd v4.4s, v4.4s, v8.4s
 	WORD $0x4e29d4a5 // fadd v5.4s, v5.4s, v9.4s
-	FLDPQ 96(R7), (F8, F9)
+	FLDPQ 96(R9), (F8, F9)
 	WORD $0x4e28d4c6 // fadd v6.4s, v6.4s, v8.4s
 	WORD $0x4e29d4e7 // fadd v7.4s, v7.4s, v9.4s
 	JMP of4link
 
 of4vector2:
-	FLDPQ 0(R7), (F0, F1)
-	FLDPQ 32(R7), (F2, F3)
-	FLDPQ 64(R7), (F4, F5)
-	FLDPQ 96(R7), (F6, F7)
+	FLDPQ 0(R9), (F0, F1)
+	FLDPQ 32(R9), (F2, F3)
+	FLDPQ 64(R9), (F4, F5)
+	FLDPQ 96(R9), (F6, F7)
 	JMP of4link
 
 of4vector3:
@@ -62116,8 +62497,8 @@ of4vector3:
 	WORD $0x4eeb1d29 // orn v9.16b, v9.16b, v11.16b
 	WORD $0x4ea91d08 // orr v8.16b, v8.16b, v9.16b
 	WORD $0x6ea8a508 // umaxp v8.4s, v8.4s, v8.4s
-	FMOVD F8, R6
-	CBZ R6, of4vector3numbers
+	FMOVD F8, R8
+	CBZ R8, of4vector3numbers
 	FMOVQ 64(R0), F8
 	WORD $0x4e20e409 // fcmeq v9.4s, v0.4s, v0.4s
 	WORD $0x4e21e42a // fcmeq v10.4s, v1.4s, v1.4s
@@ -62137,48 +62518,181 @@ of4vector3:
 	WORD $0x6eea1d07 // bif v7.16b, v8.16b, v10.16b
 
 of4vector3numbers:
-	FSTPQ (F0, F1), 0(R7)
-	FSTPQ (F2, F3), 32(R7)
-	FSTPQ (F4, F5), 64(R7)
-	FSTPQ (F6, F7), 96(R7)
+	FSTPQ (F0, F1), 0(R9)
+	FSTPQ (F2, F3), 32(R9)
+	FSTPQ (F4, F5), 64(R9)
+	FSTPQ (F6, F7), 96(R9)
 	JMP of4link
 
 of4vector4:
-	PRFM 0(R7), PLDL1KEEP
-	PRFM 64(R7), PLDL1KEEP
+	PRFM 0(R9), PLDL1KEEP
+	PRFM 64(R9), PLDL1KEEP
 	JMP of4link
 
 of4vector5:
-	FLDPQ 0(R7), (F8, F9)
+	FLDPQ 0(R9), (F8, F9)
 	WORD $0x4ea8d400 // fsub v0.4s, v0.4s, v8.4s
 	WORD $0x4ea9d421 // fsub v1.4s, v1.4s, v9.4s
-	FLDPQ 32(R7), (F8, F9)
+	FLDPQ 32(R9), (F8, F9)
 	WORD $0x4ea8d442 // fsub v2.4s, v2.4s, v8.4s
 	WORD $0x4ea9d463 // fsub v3.4s, v3.4s, v9.4s
-	FLDPQ 64(R7), (F8, F9)
+	FLDPQ 64(R9), (F8, F9)
 	WORD $0x4ea8d484 // fsub v4.4s, v4.4s, v8.4s
 	WORD $0x4ea9d4a5 // fsub v5.4s, v5.4s, v9.4s
-	FLDPQ 96(R7), (F8, F9)
+	FLDPQ 96(R9), (F8, F9)
 	WORD $0x4ea8d4c6 // fsub v6.4s, v6.4s, v8.4s
 	WORD $0x4ea9d4e7 // fsub v7.4s, v7.4s, v9.4s
 	JMP of4link
 
 of4vector6:
-	FLDPQ 0(R7), (F8, F9)
+	FLDPQ 0(R9), (F8, F9)
 	WORD $0x4ea0d500 // fsub v0.4s, v8.4s, v0.4s
 	WORD $0x4ea1d521 // fsub v1.4s, v9.4s, v1.4s
-	FLDPQ 32(R7), (F8, F9)
+	FLDPQ 32(R9), (F8, F9)
 	WORD $0x4ea2d502 // fsub v2.4s, v8.4s, v2.4s
 	WORD $0x4ea3d523 // fsub v3.4s, v9.4s, v3.4s
-	FLDPQ 64(R7), (F8, F9)
+	FLDPQ 64(R9), (F8, F9)
 	WORD $0x4ea4d504 // fsub v4.4s, v8.4s, v4.4s
 	WORD $0x4ea5d525 // fsub v5.4s, v9.4s, v5.4s
-	FLDPQ 96(R7), (F8, F9)
+	FLDPQ 96(R9), (F8, F9)
 	WORD $0x4ea6d506 // fsub v6.4s, v8.4s, v6.4s
 	WORD $0x4ea7d527 // fsub v7.4s, v9.4s, v7.4s
 	JMP of4link
 
 of4vector7:
+	FMOVS -28(R7), F8
+	WORD $0x4e040508 // dup v8.4s, v8.s[0]
+	WORD $0x6ea0e509 // fcmgt v9.4s, v8.4s, v0.4s
+	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
+	WORD $0x6ea1e50a // fcmgt v10.4s, v8.4s, v1.4s
+	WORD $0x6e611d0a // bsl v10.16b, v8.16b, v1.16b
+	VMOV V9.B16, V0.B16
+	VMOV V10.B16, V1.B16
+	WORD $0x6ea2e509 // fcmgt v9.4s, v8.4s, v2.4s
+	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
+	WORD $0x6ea3e50a // fcmgt v10.4s, v8.4s, v3.4s
+	WORD $0x6e631d0a // bsl v10.16b, v8.16b, v3.16b
+	VMOV V9.B16, V2.B16
+	VMOV V10.B16, V3.B16
+	WORD $0x6ea4e509 // fcmgt v9.4s, v8.4s, v4.4s
+	WORD $0x6e641d09 // bsl v9.16b, v8.16b, v4.16b
+	WORD $0x6ea5e50a // fcmgt v10.4s, v8.4s, v5.4s
+	WORD $0x6e651d0a // bsl v10.16b, v8.16b, v5.16b
+	VMOV V9.B16, V4.B16
+	VMOV V10.B16, V5.B16
+	WORD $0x6ea6e509 // fcmgt v9.4s, v8.4s, v6.4s
+	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
+	WORD $0x6ea7e50a // fcmgt v10.4s, v8.4s, v7.4s
+	WORD $0x6e671d0a // bsl v10.16b, v8.16b, v7.16b
+	VMOV V9.B16, V6.B16
+	VMOV V10.B16, V7.B16
+	JMP of4link
+
+of4vector8:
+	FMOVS -28(R7), F8
+	WORD $0x4e040508 // dup v8.4s, v8.s[0]
+	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
+	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
+	WORD $0x6ea8e42a // fcmgt v10.4s, v1.4s, v8.4s
+	WORD $0x6e611d0a // bsl v10.16b, v8.16b, v1.16b
+	VMOV V9.B16, V0.B16
+	VMOV V10.B16, V1.B16
+	WORD $0x6ea8e449 // fcmgt v9.4s, v2.4s, v8.4s
+	WORD $0x6e621d09 // bsl v9.16b, v8.16b, v2.16b
+	WORD $0x6ea8e46a // fcmgt v10.4s, v3.4s, v8.4s
+	WORD $0x6e631d0a // bsl v10.16b, v8.16b, v3.16b
+	VMOV V9.B16, V2.B16
+	VMOV V10.B16, V3.B16
+	WORD $0x6ea8e489 // fcmgt v9.4s, v4.4s, v8.4s
+	WORD $0x6e641d09 // bsl v9.16b, v8.16b, v4.16b
+	WORD $0x6ea8e4aa // fcmgt v10.4s, v5.4s, v8.4s
+	WORD $0x6e651d0a // bsl v10.16b, v8.16b, v5.16b
+	VMOV V9.B16, V4.B16
+	VMOV V10.B16, V5.B16
+	WORD $0x6ea8e4c9 // fcmgt v9.4s, v6.4s, v8.4s
+	WORD $0x6e661d09 // bsl v9.16b, v8.16b, v6.16b
+	WORD $0x6ea8e4ea // fcmgt v10.4s, v7.4s, v8.4s
+	WORD $0x6e671d0a // bsl v10.16b, v8.16b, v7.16b
+	VMOV V9.B16, V6.B16
+	VMOV V10.B16, V7.B16
+	JMP of4link
+
+of4vector9:
+	FMOVS -28(R7), F8
+	WORD $0x4e040508 // dup v8.4s, v8.s[0]
+	WORD $0x6ea8e400 // fcmgt v0.4s, v0.4s, v8.4s
+	WORD $0x6ea8e421 // fcmgt v1.4s, v1.4s, v8.4s
+	FLDPQ 0(R9), (F9, F10)
+	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
+	WORD $0x4e2a1c21 // and v1.16b, v1.16b, v10.16b
+	WORD $0x6ea8e442 // fcmgt v2.4s, v2.4s, v8.4s
+	WORD $0x6ea8e463 // fcmgt v3.4s, v3.4s, v8.4s
+	FLDPQ 32(R9), (F9, F10)
+	WORD $0x4e291c42 // and v2.16b, v2.16b, v9.16b
+	WORD $0x4e2a1c63 // and v3.16b, v3.16b, v10.16b
+	WORD $0x6ea8e484 // fcmgt v4.4s, v4.4s, v8.4s
+	WORD $0x6ea8e4a5 // fcmgt v5.4s, v5.4s, v8.4s
+	FLDPQ 64(R9), (F9, F10)
+	WORD $0x4e291c84 // and v4.16b, v4.16b, v9.16b
+	WORD $0x4e2a1ca5 // and v5.16b, v5.16b, v10.16b
+	WORD $0x6ea8e4c6 // fcmgt v6.4s, v6.4s, v8.4s
+	WORD $0x6ea8e4e7 // fcmgt v7.4s, v7.4s, v8.4s
+	FLDPQ 96(R9), (F8, F9)
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	JMP of4link
+
+of4vector10:
+	FMOVS -28(R7), F8
+	WORD $0x4e040508 // dup v8.4s, v8.s[0]
+	WORD $0x6ea0e500 // fcmgt v0.4s, v8.4s, v0.4s
+	WORD $0x6ea1e501 // fcmgt v1.4s, v8.4s, v1.4s
+	FLDPQ 0(R9), (F9, F10)
+	WORD $0x4e291c00 // and v0.16b, v0.16b, v9.16b
+	WORD $0x4e2a1c21 // and v1.16b, v1.16b, v10.16b
+	WORD $0x6ea2e502 // fcmgt v2.4s, v8.4s, v2.4s
+	WORD $0x6ea3e503 // fcmgt v3.4s, v8.4s, v3.4s
+	FLDPQ 32(R9), (F9, F10)
+	WORD $0x4e291c42 // and v2.16b, v2.16b, v9.16b
+	WORD $0x4e2a1c63 // and v3.16b, v3.16b, v10.16b
+	WORD $0x6ea4e504 // fcmgt v4.4s, v8.4s, v4.4s
+	WORD $0x6ea5e505 // fcmgt v5.4s, v8.4s, v5.4s
+	FLDPQ 64(R9), (F9, F10)
+	WORD $0x4e291c84 // and v4.16b, v4.16b, v9.16b
+	WORD $0x4e2a1ca5 // and v5.16b, v5.16b, v10.16b
+	WORD $0x6ea6e506 // fcmgt v6.4s, v8.4s, v6.4s
+	WORD $0x6ea7e507 // fcmgt v7.4s, v8.4s, v7.4s
+	FLDPQ 96(R9), (F8, F9)
+	WORD $0x4e281cc6 // and v6.16b, v6.16b, v8.16b
+	WORD $0x4e291ce7 // and v7.16b, v7.16b, v9.16b
+	JMP of4link
+
+of4vector11:
+	FMOVS -28(R7), F8
+	WORD $0x4e040508 // dup v8.4s, v8.s[0]
+	WORD $0x6e20e500 // fcmge v0.4s, v8.4s, v0.4s
+	WORD $0x6e21e501 // fcmge v1.4s, v8.4s, v1.4s
+	FLDPQ 0(R9), (F9, F10)
+	WORD $0x4e601d20 // bic v0.16b, v9.16b, v0.16b
+	WORD $0x4e611d41 // bic v1.16b, v10.16b, v1.16b
+	WORD $0x6e22e502 // fcmge v2.4s, v8.4s, v2.4s
+	WORD $0x6e23e503 // fcmge v3.4s, v8.4s, v3.4s
+	FLDPQ 32(R9), (F9, F10)
+	WORD $0x4e621d22 // bic v2.16b, v9.16b, v2.16b
+	WORD $0x4e631d43 // bic v3.16b, v10.16b, v3.16b
+	WORD $0x6e24e504 // fcmge v4.4s, v8.4s, v4.4s
+	WORD $0x6e25e505 // fcmge v5.4s, v8.4s, v5.4s
+	FLDPQ 64(R9), (F9, F10)
+	WORD $0x4e641d24 // bic v4.16b, v9.16b, v4.16b
+	WORD $0x4e651d45 // bic v5.16b, v10.16b, v5.16b
+	WORD $0x6e26e506 // fcmge v6.4s, v8.4s, v6.4s
+	WORD $0x6e27e507 // fcmge v7.4s, v8.4s, v7.4s
+	FLDPQ 96(R9), (F8, F9)
+	WORD $0x4e661d06 // bic v6.16b, v8.16b, v6.16b
+	WORD $0x4e671d27 // bic v7.16b, v9.16b, v7.16b
+	JMP of4link
+
+of4vector12:
 	WORD $0x6e20dc00 // fmul v0.4s, v0.4s, v0.4s
 	WORD $0x6e21dc21 // fmul v1.4s, v1.4s, v1.4s
 	WORD $0x6e22dc42 // fmul v2.4s, v2.4s, v2.4s
@@ -62189,9 +62703,9 @@ of4vector7:
 	WORD $0x6e27dce7 // fmul v7.4s, v7.4s, v7.4s
 	JMP of4link
 
-of4vector8:
+of4vector13:
 	WORD $0x6f00e408 // movi v8.2d, #0x0
-	FMOVD (R8)(R3), F9
+	FMOVD (R10)(R3), F9
 	WORD $0x2f08a529 // uxtl v9.8h, v9.8b
 	WORD $0x2f10a52a // uxtl v10.4s, v9.4h
 	WORD $0x6f10a529 // uxtl2 v9.4s, v9.8h
@@ -62199,8 +62713,8 @@ of4vector8:
 	WORD $0x6ea88d29 // cmeq v9.4s, v9.4s, v8.4s
 	WORD $0x4e6a1c00 // bic v0.16b, v0.16b, v10.16b
 	WORD $0x4e691c21 // bic v1.16b, v1.16b, v9.16b
-	ADD $8, R8, R6
-	FMOVD (R6)(R3), F9
+	ADD $8, R10, R8
+	FMOVD (R8)(R3), F9
 	WORD $0x2f08a529 // uxtl v9.8h, v9.8b
 	WORD $0x2f10a52a // uxtl v10.4s, v9.4h
 	WORD $0x6f10a529 // uxtl2 v9.4s, v9.8h
@@ -62208,8 +62722,8 @@ of4vector8:
 	WORD $0x6ea88d29 // cmeq v9.4s, v9.4s, v8.4s
 	WORD $0x4e6a1c42 // bic v2.16b, v2.16b, v10.16b
 	WORD $0x4e691c63 // bic v3.16b, v3.16b, v9.16b
-	ADD $16, R8, R6
-	FMOVD (R6)(R3), F9
+	ADD $16, R10, R8
+	FMOVD (R8)(R3), F9
 	WORD $0x2f08a529 // uxtl v9.8h, v9.8b
 	WORD $0x2f10a52a // uxtl v10.4s, v9.4h
 	WORD $0x6f10a529 // uxtl2 v9.4s, v9.8h
@@ -62217,8 +62731,8 @@ of4vector8:
 	WORD $0x6ea88d29 // cmeq v9.4s, v9.4s, v8.4s
 	WORD $0x4e6a1c84 // bic v4.16b, v4.16b, v10.16b
 	WORD $0x4e691ca5 // bic v5.16b, v5.16b, v9.16b
-	ADD $24, R8, R6
-	FMOVD (R6)(R3), F9
+	ADD $24, R10, R8
+	FMOVD (R8)(R3), F9
 	WORD $0x2f08a529 // uxtl v9.8h, v9.8b
 	WORD $0x2f10a52a // uxtl v10.4s, v9.4h
 	WORD $0x6f10a529 // uxtl2 v9.4s, v9.8h
@@ -62228,8 +62742,8 @@ of4vector8:
 	WORD $0x4e681ce7 // bic v7.16b, v7.16b, v8.16b
 	JMP of4link
 
-of4vector9:
-	FLDPQ 0(R7), (F8, F9)
+of4vector14:
+	FLDPQ 0(R9), (F8, F9)
 	WORD $0x4e28f40a // fmax v10.4s, v0.4s, v8.4s
 	WORD $0x4e2ae54a // fcmeq v10.4s, v10.4s, v10.4s
 	WORD $0x4e29f42b // fmax v11.4s, v1.4s, v9.4s
@@ -62238,7 +62752,7 @@ of4vector9:
 	WORD $0x6e601d0c // bsl v12.16b, v8.16b, v0.16b
 	WORD $0x6ea1e528 // fcmgt v8.4s, v9.4s, v1.4s
 	WORD $0x6e611d28 // bsl v8.16b, v9.16b, v1.16b
-	FLDPQ 0(R7), (F9, F13)
+	FLDPQ 0(R9), (F9, F13)
 	WORD $0x6ea9e40e // fcmgt v14.4s, v0.4s, v9.4s
 	WORD $0x6e691c0e // bsl v14.16b, v0.16b, v9.16b
 	WORD $0x6eade420 // fcmgt v0.4s, v1.4s, v13.4s
@@ -62247,7 +62761,7 @@ of4vector9:
 	WORD $0x4e281c08 // and v8.16b, v0.16b, v8.16b
 	WORD $0x4eea1c20 // orn v0.16b, v1.16b, v10.16b
 	WORD $0x4eeb1d01 // orn v1.16b, v8.16b, v11.16b
-	FLDPQ 32(R7), (F8, F9)
+	FLDPQ 32(R9), (F8, F9)
 	WORD $0x4e28f44a // fmax v10.4s, v2.4s, v8.4s
 	WORD $0x4e2ae54a // fcmeq v10.4s, v10.4s, v10.4s
 	WORD $0x4e29f46b // fmax v11.4s, v3.4s, v9.4s
@@ -62256,7 +62770,7 @@ of4vector9:
 	WORD $0x6e621d0c // bsl v12.16b, v8.16b, v2.16b
 	WORD $0x6ea3e528 // fcmgt v8.4s, v9.4s, v3.4s
 	WORD $0x6e631d28 // bsl v8.16b, v9.16b, v3.16b
-	FLDPQ 32(R7), (F9, F13)
+	FLDPQ 32(R9), (F9, F13)
 	WORD $0x6ea9e44e // fcmgt v14.4s, v2.4s, v9.4s
 	WORD $0x6e691c4e // bsl v14.16b, v2.16b, v9.16b
 	WORD $0x6eade462 // fcmgt v2.4s, v3.4s, v13.4s
@@ -62265,7 +62779,7 @@ of4vector9:
 	WORD $0x4e281c48 // and v8.16b, v2.16b, v8.16b
 	WORD $0x4eea1c62 // orn v2.16b, v3.16b, v10.16b
 	WORD $0x4eeb1d03 // orn v3.16b, v8.16b, v11.16b
-	FLDPQ 64(R7), (F8, F9)
+	FLDPQ 64(R9), (F8, F9)
 	WORD $0x4e28f48a // fmax v10.4s, v4.4s, v8.4s
 	WORD $0x4e2ae54a // fcmeq v10.4s, v10.4s, v10.4s
 	WORD $0x4e29f4ab // fmax v11.4s, v5.4s, v9.4s
@@ -62274,7 +62788,7 @@ of4vector9:
 	WORD $0x6e641d0c // bsl v12.16b, v8.16b, v4.16b
 	WORD $0x6ea5e528 // fcmgt v8.4s, v9.4s, v5.4s
 	WORD $0x6e651d28 // bsl v8.16b, v9.16b, v5.16b
-	FLDPQ 64(R7), (F9, F13)
+	FLDPQ 64(R9), (F9, F13)
 	WORD $0x6ea9e48e // fcmgt v14.4s, v4.4s, v9.4s
 	WORD $0x6e691c8e // bsl v14.16b, v4.16b, v9.16b
 	WORD $0x6eade4a4 // fcmgt v4.4s, v5.4s, v13.4s
@@ -62283,7 +62797,7 @@ of4vector9:
 	WORD $0x4e281c88 // and v8.16b, v4.16b, v8.16b
 	WORD $0x4eea1ca4 // orn v4.16b, v5.16b, v10.16b
 	WORD $0x4eeb1d05 // orn v5.16b, v8.16b, v11.16b
-	FLDPQ 96(R7), (F8, F9)
+	FLDPQ 96(R9), (F8, F9)
 	WORD $0x4e28f4ca // fmax v10.4s, v6.4s, v8.4s
 	WORD $0x4e2ae54a // fcmeq v10.4s, v10.4s, v10.4s
 	WORD $0x4e29f4eb // fmax v11.4s, v7.4s, v9.4s
@@ -62292,7 +62806,7 @@ of4vector9:
 	WORD $0x6e661d0c // bsl v12.16b, v8.16b, v6.16b
 	WORD $0x6ea7e528 // fcmgt v8.4s, v9.4s, v7.4s
 	WORD $0x6e671d28 // bsl v8.16b, v9.16b, v7.16b
-	FLDPQ 96(R7), (F9, F13)
+	FLDPQ 96(R9), (F9, F13)
 	WORD $0x6ea9e4ce // fcmgt v14.4s, v6.4s, v9.4s
 	WORD $0x6e691cce // bsl v14.16b, v6.16b, v9.16b
 	WORD $0x6eade4e6 // fcmgt v6.4s, v7.4s, v13.4s
@@ -62303,49 +62817,49 @@ of4vector9:
 	WORD $0x4eeb1d07 // orn v7.16b, v8.16b, v11.16b
 	JMP of4link
 
-of4vector10:
-	FLDPQ 0(R7), (F8, F9)
+of4vector15:
+	FLDPQ 0(R9), (F8, F9)
 	WORD $0x6ea8e40a // fcmgt v10.4s, v0.4s, v8.4s
 	WORD $0x6e601d0a // bsl v10.16b, v8.16b, v0.16b
 	WORD $0x6ea9e428 // fcmgt v8.4s, v1.4s, v9.4s
 	WORD $0x6e611d28 // bsl v8.16b, v9.16b, v1.16b
-	FLDPQ 0(R7), (F9, F11)
+	FLDPQ 0(R9), (F9, F11)
 	WORD $0x6ea0e52c // fcmgt v12.4s, v9.4s, v0.4s
 	WORD $0x6e691c0c // bsl v12.16b, v0.16b, v9.16b
 	WORD $0x6ea1e569 // fcmgt v9.4s, v11.4s, v1.4s
 	WORD $0x6e6b1c29 // bsl v9.16b, v1.16b, v11.16b
 	WORD $0x4eaa1d80 // orr v0.16b, v12.16b, v10.16b
 	WORD $0x4ea81d21 // orr v1.16b, v9.16b, v8.16b
-	FLDPQ 32(R7), (F8, F9)
+	FLDPQ 32(R9), (F8, F9)
 	WORD $0x6ea8e44a // fcmgt v10.4s, v2.4s, v8.4s
 	WORD $0x6e621d0a // bsl v10.16b, v8.16b, v2.16b
 	WORD $0x6ea9e468 // fcmgt v8.4s, v3.4s, v9.4s
 	WORD $0x6e631d28 // bsl v8.16b, v9.16b, v3.16b
-	FLDPQ 32(R7), (F9, F11)
+	FLDPQ 32(R9), (F9, F11)
 	WORD $0x6ea2e52c // fcmgt v12.4s, v9.4s, v2.4s
 	WORD $0x6e691c4c // bsl v12.16b, v2.16b, v9.16b
 	WORD $0x6ea3e569 // fcmgt v9.4s, v11.4s, v3.4s
 	WORD $0x6e6b1c69 // bsl v9.16b, v3.16b, v11.16b
 	WORD $0x4eaa1d82 // orr v2.16b, v12.16b, v10.16b
 	WORD $0x4ea81d23 // orr v3.16b, v9.16b, v8.16b
-	FLDPQ 64(R7), (F8, F9)
+	FLDPQ 64(R9), (F8, F9)
 	WORD $0x6ea8e48a // fcmgt v10.4s, v4.4s, v8.4s
 	WORD $0x6e641d0a // bsl v10.16b, v8.16b, v4.16b
 	WORD $0x6ea9e4a8 // fcmgt v8.4s, v5.4s, v9.4s
 	WORD $0x6e651d28 // bsl v8.16b, v9.16b, v5.16b
-	FLDPQ 64(R7), (F9, F11)
+	FLDPQ 64(R9), (F9, F11)
 	WORD $0x6ea4e52c // fcmgt v12.4s, v9.4s, v4.4s
 	WORD $0x6e691c8c // bsl v12.16b, v4.16b, v9.16b
 	WORD $0x6ea5e569 // fcmgt v9.4s, v11.4s, v5.4s
 	WORD $0x6e6b1ca9 // bsl v9.16b, v5.16b, v11.16b
 	WORD $0x4eaa1d84 // orr v4.16b, v12.16b, v10.16b
 	WORD $0x4ea81d25 // orr v5.16b, v9.16b, v8.16b
-	FLDPQ 96(R7), (F8, F9)
+	FLDPQ 96(R9), (F8, F9)
 	WORD $0x6ea8e4ca // fcmgt v10.4s, v6.4s, v8.4s
 	WORD $0x6e661d0a // bsl v10.16b, v8.16b, v6.16b
 	WORD $0x6ea9e4e8 // fcmgt v8.4s, v7.4s, v9.4s
 	WORD $0x6e671d28 // bsl v8.16b, v9.16b, v7.16b
-	FLDPQ 96(R7), (F9, F11)
+	FLDPQ 96(R9), (F9, F11)
 	WORD $0x6ea6e52c // fcmgt v12.4s, v9.4s, v6.4s
 	WORD $0x6e691ccc // bsl v12.16b, v6.16b, v9.16b
 	WORD $0x6ea7e569 // fcmgt v9.4s, v11.4s, v7.4s
@@ -62354,37 +62868,37 @@ of4vector10:
 	WORD $0x4ea81d27 // orr v7.16b, v9.16b, v8.16b
 	JMP of4link
 
-of4vector11:
-	FLDPQ 0(R7), (F8, F9)
+of4vector16:
+	FLDPQ 0(R9), (F8, F9)
 	WORD $0x6e28fc00 // fdiv v0.4s, v0.4s, v8.4s
 	WORD $0x6e29fc21 // fdiv v1.4s, v1.4s, v9.4s
-	FLDPQ 32(R7), (F8, F9)
+	FLDPQ 32(R9), (F8, F9)
 	WORD $0x6e28fc42 // fdiv v2.4s, v2.4s, v8.4s
 	WORD $0x6e29fc63 // fdiv v3.4s, v3.4s, v9.4s
-	FLDPQ 64(R7), (F8, F9)
+	FLDPQ 64(R9), (F8, F9)
 	WORD $0x6e28fc84 // fdiv v4.4s, v4.4s, v8.4s
 	WORD $0x6e29fca5 // fdiv v5.4s, v5.4s, v9.4s
-	FLDPQ 96(R7), (F8, F9)
+	FLDPQ 96(R9), (F8, F9)
 	WORD $0x6e28fcc6 // fdiv v6.4s, v6.4s, v8.4s
 	WORD $0x6e29fce7 // fdiv v7.4s, v7.4s, v9.4s
 	JMP of4link
 
-of4vector12:
-	FLDPQ 0(R7), (F8, F9)
+of4vector17:
+	FLDPQ 0(R9), (F8, F9)
 	WORD $0x6e20fd00 // fdiv v0.4s, v8.4s, v0.4s
 	WORD $0x6e21fd21 // fdiv v1.4s, v9.4s, v1.4s
-	FLDPQ 32(R7), (F8, F9)
+	FLDPQ 32(R9), (F8, F9)
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
 	WORD $0x6e23fd23 // fdiv v3.4s, v9.4s, v3.4s
-	FLDPQ 64(R7), (F8, F9)
+	FLDPQ 64(R9), (F8, F9)
 	WORD $0x6e24fd04 // fdiv v4.4s, v8.4s, v4.4s
 	WORD $0x6e25fd25 // fdiv v5.4s, v9.4s, v5.4s
-	FLDPQ 96(R7), (F8, F9)
+	FLDPQ 96(R9), (F8, F9)
 	WORD $0x6e26fd06 // fdiv v6.4s, v8.4s, v6.4s
 	WORD $0x6e27fd27 // fdiv v7.4s, v9.4s, v7.4s
 	JMP of4link
 
-of4vector13:
+of4vector18:
 	WORD $0x6ea1f800 // fsqrt v0.4s, v0.4s
 	WORD $0x6ea1f821 // fsqrt v1.4s, v1.4s
 	WORD $0x6ea1f842 // fsqrt v2.4s, v2.4s
@@ -62396,25 +62910,25 @@ of4vector13:
 	JMP of4link
 
 of4scalar:
-	FMOVS 0(R8), F8
+	FMOVS 0(R10), F8
 	WORD $0x4e040508 // dup v8.4s, v8.s[0]
-	CBZ R6, of4scalar0
-	CMP $1, R6
+	CBZ R8, of4scalar0
+	CMP $1, R8
 	BEQ of4scalar1
-	CMP $2, R6
+	CMP $2, R8
 	BEQ of4scalar2
-	CMP $5, R6
+	CMP $5, R8
 	BEQ of4scalar5
-	CMP $6, R6
+	CMP $6, R8
 	BEQ of4scalar6
-	CMP $9, R6
-	BEQ of4scalar9
-	CMP $10, R6
-	BEQ of4scalar10
-	CMP $11, R6
-	BEQ of4scalar11
-	CMP $12, R6
-	BEQ of4scalar12
+	CMP $14, R8
+	BEQ of4scalar14
+	CMP $15, R8
+	BEQ of4scalar15
+	CMP $16, R8
+	BEQ of4scalar16
+	CMP $17, R8
+	BEQ of4scalar17
 
 of4scalar0:
 	WORD $0x6e28dc00 // fmul v0.4s, v0.4s, v8.4s
@@ -62471,7 +62985,7 @@ of4scalar6:
 	WORD $0x4ea7d507 // fsub v7.4s, v8.4s, v7.4s
 	JMP of4link
 
-of4scalar9:
+of4scalar14:
 	WORD $0x4e28f409 // fmax v9.4s, v0.4s, v8.4s
 	WORD $0x4e29e529 // fcmeq v9.4s, v9.4s, v9.4s
 	WORD $0x4e28f42a // fmax v10.4s, v1.4s, v8.4s
@@ -62538,7 +63052,7 @@ of4scalar9:
 	WORD $0x4eea1d07 // orn v7.16b, v8.16b, v10.16b
 	JMP of4link
 
-of4scalar10:
+of4scalar15:
 	WORD $0x6ea8e409 // fcmgt v9.4s, v0.4s, v8.4s
 	WORD $0x6e601d09 // bsl v9.16b, v8.16b, v0.16b
 	WORD $0x6ea8e42a // fcmgt v10.4s, v1.4s, v8.4s
@@ -62581,7 +63095,7 @@ of4scalar10:
 	WORD $0x4eaa1d87 // orr v7.16b, v12.16b, v10.16b
 	JMP of4link
 
-of4scalar11:
+of4scalar16:
 	WORD $0x6e28fc00 // fdiv v0.4s, v0.4s, v8.4s
 	WORD $0x6e28fc21 // fdiv v1.4s, v1.4s, v8.4s
 	WORD $0x6e28fc42 // fdiv v2.4s, v2.4s, v8.4s
@@ -62592,7 +63106,7 @@ of4scalar11:
 	WORD $0x6e28fce7 // fdiv v7.4s, v7.4s, v8.4s
 	JMP of4link
 
-of4scalar12:
+of4scalar17:
 	WORD $0x6e20fd00 // fdiv v0.4s, v8.4s, v0.4s
 	WORD $0x6e21fd01 // fdiv v1.4s, v8.4s, v1.4s
 	WORD $0x6e22fd02 // fdiv v2.4s, v8.4s, v2.4s
@@ -62604,6 +63118,10 @@ of4scalar12:
 	JMP of4link
 
 of4end:
+	ADD $32, R6, R6
+	SUB R5, R6, R7
+	CMP R6, R5
+	CSEL LE, R7, R6, R6
 	ADD $32, R3, R3
 	SUB $32, R4, R4
 	JMP of4
@@ -62615,59 +63133,72 @@ of1:
 	BLT underof1
 	WORD $0x6f00e400 // movi v0.2d, #0x0
 	VMOV V0.B16, V1.B16
-	MOVD R1, R5
+	MOVD R1, R7
 
 of1link:
-	CMP R2, R5
+	CMP R2, R7
 	BEQ of1end
-	MOVBU 0(R5), R6
-	MOVBU 1(R5), R7
-	MOVD 8(R5), R8
-	ADD $32, R5, R5
-	CBNZ R7, of1scalar
-	ADD R3<<2, R8, R7
-	CBZ R6, of1vector0
-	CMP $1, R6
+	MOVBU 0(R7), R8
+	MOVBU 1(R7), R9
+	MOVD 8(R7), R10
+	ADD $32, R7, R7
+	CBNZ R9, of1scalar
+	MOVBU -30(R7), R9
+	CMP $0, R9
+	CSEL NE, R6, R3, R9
+	ADD R9<<2, R10, R9
+	CBZ R8, of1vector0
+	CMP $1, R8
 	BEQ of1vector1
-	CMP $2, R6
+	CMP $2, R8
 	BEQ of1vector2
-	CMP $3, R6
+	CMP $3, R8
 	BEQ of1vector3
-	CMP $4, R6
+	CMP $4, R8
 	BEQ of1vector4
-	CMP $5, R6
+	CMP $5, R8
 	BEQ of1vector5
-	CMP $6, R6
+	CMP $6, R8
 	BEQ of1vector6
-	CMP $7, R6
+	CMP $7, R8
 	BEQ of1vector7
-	CMP $8, R6
+	CMP $8, R8
 	BEQ of1vector8
-	CMP $9, R6
+	CMP $9, R8
 	BEQ of1vector9
-	CMP $10, R6
+	CMP $10, R8
 	BEQ of1vector10
-	CMP $11, R6
+	CMP $11, R8
 	BEQ of1vector11
-	CMP $12, R6
+	CMP $12, R8
 	BEQ of1vector12
-	CMP $13, R6
+	CMP $13, R8
 	BEQ of1vector13
+	CMP $14, R8
+	BEQ of1vector14
+	CMP $15, R8
+	BEQ of1vector15
+	CMP $16, R8
+	BEQ of1vector16
+	CMP $17, R8
+	BEQ of1vector17
+	CMP $18, R8
+	BEQ of1vector18
 
 of1vector0:
-	FLDPQ 0(R7), (F2, F3)
+	FLDPQ 0(R9), (F2, F3)
 	WORD $0x6e22dc00 // fmul v0.4s, v0.4s, v2.4s
 	WORD $0x6e23dc21 // fmul v1.4s, v1.4s, v3.4s
 	JMP of1link
 
 of1vector1:
-	FLDPQ 0(R7), (F2, F3)
+	FLDPQ 0(R9), (F2, F3)
 	WORD $0x4e22d400 // fadd v0.4s, v0.4s, v2.4s
 	WORD $0x4e23d421 // fadd v1.4s, v1.4s, v3.4s
 	JMP of1link
 
 of1vector2:
-	FLDPQ 0(R7), (F0, F1)
+	FLDPQ 0(R9), (F0, F1)
 	JMP of1link
 
 of1vector3:
@@ -62679,40 +63210,92 @@ of1vector3:
 	WORD $0x4e641ca5 // bic v5.16b, v5.16b, v4.16b
 	WORD $0x4ea51c63 // orr v3.16b, v3.16b, v5.16b
 	WORD $0x6ea3a463 // umaxp v3.4s, v3.4s, v3.4s
-	FMOVD F3, R6
-	CBZ R6, of1vector3numbers
+	FMOVD F3, R8
+	CBZ R8, of1vector3numbers
 	FMOVQ 64(R0), F3
 	WORD $0x6ee21c60 // bif v0.16b, v3.16b, v2.16b
 	WORD $0x6ee41c61 // bif v1.16b, v3.16b, v4.16b
 
 of1vector3numbers:
-	FSTPQ (F0, F1), 0(R7)
+	FSTPQ (F0, F1), 0(R9)
 	JMP of1link
 
 of1vector4:
-	PRFM 0(R7), PLDL1KEEP
+	PRFM 0(R9), PLDL1KEEP
 	JMP of1link
 
 of1vector5:
-	FLDPQ 0(R7), (F2, F3)
+	FLDPQ 0(R9), (F2, F3)
 	WORD $0x4ea2d400 // fsub v0.4s, v0.4s, v2.4s
 	WORD $0x4ea3d421 // fsub v1.4s, v1.4s, v3.4s
 	JMP of1link
 
 of1vector6:
-	FLDPQ 0(R7), (F2, F3)
+	FLDPQ 0(R9), (F2, F3)
 	WORD $0x4ea0d440 // fsub v0.4s, v2.4s, v0.4s
 	WORD $0x4ea1d461 // fsub v1.4s, v3.4s, v1.4s
 	JMP of1link
 
 of1vector7:
+	FMOVS -28(R7), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x6ea0e443 // fcmgt v3.4s, v2.4s, v0.4s
+	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
+	WORD $0x6ea1e444 // fcmgt v4.4s, v2.4s, v1.4s
+	WORD $0x6e611c44 // bsl v4.16b, v2.16b, v1.16b
+	VMOV V3.B16, V0.B16
+	VMOV V4.B16, V1.B16
+	JMP of1link
+
+of1vector8:
+	FMOVS -28(R7), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
+	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
+	WORD $0x6ea2e424 // fcmgt v4.4s, v1.4s, v2.4s
+	WORD $0x6e611c44 // bsl v4.16b, v2.16b, v1.16b
+	VMOV V3.B16, V0.B16
+	VMOV V4.B16, V1.B16
+	JMP of1link
+
+of1vector9:
+	FMOVS -28(R7), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x6ea2e400 // fcmgt v0.4s, v0.4s, v2.4s
+	WORD $0x6ea2e421 // fcmgt v1.4s, v1.4s, v2.4s
+	FLDPQ 0(R9), (F2, F3)
+	WORD $0x4e221c00 // and v0.16b, v0.16b, v2.16b
+	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
+	JMP of1link
+
+of1vector10:
+	FMOVS -28(R7), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x6ea0e440 // fcmgt v0.4s, v2.4s, v0.4s
+	WORD $0x6ea1e441 // fcmgt v1.4s, v2.4s, v1.4s
+	FLDPQ 0(R9), (F2, F3)
+	WORD $0x4e221c00 // and v0.16b, v0.16b, v2.16b
+	WORD $0x4e231c21 // and v1.16b, v1.16b, v3.16b
+	JMP of1link
+
+of1vector11:
+	FMOVS -28(R7), F2
+	WORD $0x4e040442 // dup v2.4s, v2.s[0]
+	WORD $0x6e20e440 // fcmge v0.4s, v2.4s, v0.4s
+	WORD $0x6e21e441 // fcmge v1.4s, v2.4s, v1.4s
+	FLDPQ 0(R9), (F2, F3)
+	WORD $0x4e601c40 // bic v0.16b, v2.16b, v0.16b
+	WORD $0x4e611c61 // bic v1.16b, v3.16b, v1.16b
+	JMP of1link
+
+of1vector12:
 	WORD $0x6e20dc00 // fmul v0.4s, v0.4s, v0.4s
 	WORD $0x6e21dc21 // fmul v1.4s, v1.4s, v1.4s
 	JMP of1link
 
-of1vector8:
+of1vector13:
 	WORD $0x6f00e402 // movi v2.2d, #0x0
-	FMOVD (R8)(R3), F3
+	FMOVD (R10)(R3), F3
 	WORD $0x2f08a463 // uxtl v3.8h, v3.8b
 	WORD $0x2f10a464 // uxtl v4.4s, v3.4h
 	WORD $0x6f10a463 // uxtl2 v3.4s, v3.8h
@@ -62722,8 +63305,8 @@ of1vector8:
 	WORD $0x4e621c21 // bic v1.16b, v1.16b, v2.16b
 	JMP of1link
 
-of1vector9:
-	FLDPQ 0(R7), (F2, F3)
+of1vector14:
+	FLDPQ 0(R9), (F2, F3)
 	WORD $0x4e22f404 // fmax v4.4s, v0.4s, v2.4s
 	WORD $0x4e24e484 // fcmeq v4.4s, v4.4s, v4.4s
 	WORD $0x4e23f425 // fmax v5.4s, v1.4s, v3.4s
@@ -62732,7 +63315,7 @@ of1vector9:
 	WORD $0x6e601c46 // bsl v6.16b, v2.16b, v0.16b
 	WORD $0x6ea1e462 // fcmgt v2.4s, v3.4s, v1.4s
 	WORD $0x6e611c62 // bsl v2.16b, v3.16b, v1.16b
-	FLDPQ 0(R7), (F3, F7)
+	FLDPQ 0(R9), (F3, F7)
 	WORD $0x6ea3e408 // fcmgt v8.4s, v0.4s, v3.4s
 	WORD $0x6e631c08 // bsl v8.16b, v0.16b, v3.16b
 	WORD $0x6ea7e420 // fcmgt v0.4s, v1.4s, v7.4s
@@ -62743,13 +63326,13 @@ of1vector9:
 	WORD $0x4ee51c41 // orn v1.16b, v2.16b, v5.16b
 	JMP of1link
 
-of1vector10:
-	FLDPQ 0(R7), (F2, F3)
+of1vector15:
+	FLDPQ 0(R9), (F2, F3)
 	WORD $0x6ea2e404 // fcmgt v4.4s, v0.4s, v2.4s
 	WORD $0x6e601c44 // bsl v4.16b, v2.16b, v0.16b
 	WORD $0x6ea3e422 // fcmgt v2.4s, v1.4s, v3.4s
 	WORD $0x6e611c62 // bsl v2.16b, v3.16b, v1.16b
-	FLDPQ 0(R7), (F3, F5)
+	FLDPQ 0(R9), (F3, F5)
 	WORD $0x6ea0e466 // fcmgt v6.4s, v3.4s, v0.4s
 	WORD $0x6e631c06 // bsl v6.16b, v0.16b, v3.16b
 	WORD $0x6ea1e4a3 // fcmgt v3.4s, v5.4s, v1.4s
@@ -62758,43 +63341,43 @@ of1vector10:
 	WORD $0x4ea21c61 // orr v1.16b, v3.16b, v2.16b
 	JMP of1link
 
-of1vector11:
-	FLDPQ 0(R7), (F2, F3)
+of1vector16:
+	FLDPQ 0(R9), (F2, F3)
 	WORD $0x6e22fc00 // fdiv v0.4s, v0.4s, v2.4s
 	WORD $0x6e23fc21 // fdiv v1.4s, v1.4s, v3.4s
 	JMP of1link
 
-of1vector12:
-	FLDPQ 0(R7), (F2, F3)
+of1vector17:
+	FLDPQ 0(R9), (F2, F3)
 	WORD $0x6e20fc40 // fdiv v0.4s, v2.4s, v0.4s
 	WORD $0x6e21fc61 // fdiv v1.4s, v3.4s, v1.4s
 	JMP of1link
 
-of1vector13:
+of1vector18:
 	WORD $0x6ea1f800 // fsqrt v0.4s, v0.4s
 	WORD $0x6ea1f821 // fsqrt v1.4s, v1.4s
 	JMP of1link
 
 of1scalar:
-	FMOVS 0(R8), F2
+	FMOVS 0(R10), F2
 	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	CBZ R6, of1scalar0
-	CMP $1, R6
+	CBZ R8, of1scalar0
+	CMP $1, R8
 	BEQ of1scalar1
-	CMP $2, R6
+	CMP $2, R8
 	BEQ of1scalar2
-	CMP $5, R6
+	CMP $5, R8
 	BEQ of1scalar5
-	CMP $6, R6
+	CMP $6, R8
 	BEQ of1scalar6
-	CMP $9, R6
-	BEQ of1scalar9
-	CMP $10, R6
-	BEQ of1scalar10
-	CMP $11, R6
-	BEQ of1scalar11
-	CMP $12, R6
-	BEQ of1scalar12
+	CMP $14, R8
+	BEQ of1scalar14
+	CMP $15, R8
+	BEQ of1scalar15
+	CMP $16, R8
+	BEQ of1scalar16
+	CMP $17, R8
+	BEQ of1scalar17
 
 of1scalar0:
 	WORD $0x6e22dc00 // fmul v0.4s, v0.4s, v2.4s
@@ -62821,7 +63404,7 @@ of1scalar6:
 	WORD $0x4ea1d441 // fsub v1.4s, v2.4s, v1.4s
 	JMP of1link
 
-of1scalar9:
+of1scalar14:
 	WORD $0x4e22f403 // fmax v3.4s, v0.4s, v2.4s
 	WORD $0x4e23e463 // fcmeq v3.4s, v3.4s, v3.4s
 	WORD $0x4e22f424 // fmax v4.4s, v1.4s, v2.4s
@@ -62840,7 +63423,7 @@ of1scalar9:
 	WORD $0x4ee41c41 // orn v1.16b, v2.16b, v4.16b
 	JMP of1link
 
-of1scalar10:
+of1scalar15:
 	WORD $0x6ea2e403 // fcmgt v3.4s, v0.4s, v2.4s
 	WORD $0x6e601c43 // bsl v3.16b, v2.16b, v0.16b
 	WORD $0x6ea2e424 // fcmgt v4.4s, v1.4s, v2.4s
@@ -62853,17 +63436,21 @@ of1scalar10:
 	WORD $0x4ea41cc1 // orr v1.16b, v6.16b, v4.16b
 	JMP of1link
 
-of1scalar11:
+of1scalar16:
 	WORD $0x6e22fc00 // fdiv v0.4s, v0.4s, v2.4s
 	WORD $0x6e22fc21 // fdiv v1.4s, v1.4s, v2.4s
 	JMP of1link
 
-of1scalar12:
+of1scalar17:
 	WORD $0x6e20fc40 // fdiv v0.4s, v2.4s, v0.4s
 	WORD $0x6e21fc41 // fdiv v1.4s, v2.4s, v1.4s
 	JMP of1link
 
 of1end:
+	ADD $8, R6, R6
+	SUB R5, R6, R7
+	CMP R6, R5
+	CSEL LE, R7, R6, R6
 	ADD $8, R3, R3
 	SUB $8, R4, R4
 	JMP of1

@@ -9,7 +9,7 @@ import (
 )
 
 // The layout of a kernel.Link in bytes.
-const linkOp, linkIsScalar, linkPointer, linkSize = 0, 1, 8, 32
+const linkOp, linkIsScalar, linkIsCyclic, linkBound, linkPointer, linkSize = 0, 1, 2, 4, 8, 32
 
 // linkCode writes an operation of a chain, either for each register or for all at once. x is a register or memory.
 type linkCode struct {
@@ -17,10 +17,11 @@ type linkCode struct {
 	all  func(a bundle, at linkSite)
 }
 
-// linkSite is where an operation is written: the current elements of its operand, as either type, and a prefix for
-// labels.
+// linkSite is where an operation is written: the current elements of its operand, as either type, its bound, and a
+// prefix for labels.
 type linkSite struct {
 	floats, bools stream
+	bound         Mem
 	label         string
 }
 
@@ -53,6 +54,11 @@ func (s isa) linkCodes() []linkCode {
 		{all: s.prefetchLink},
 		forward(VSUBPS),
 		reversed(VSUBPS),
+		s.boundLink(VMAXPS),
+		s.boundLink(VMINPS),
+		s.gateLink(greater),
+		s.gateLink(less),
+		s.gateLink(notLE),
 		alone(func(a VecVirtual) { VMULPS(a, a, a) }),
 		{all: s.keepLink},
 		{each: func(a VecVirtual, x Op) {
@@ -73,6 +79,28 @@ func (s isa) linkCodes() []linkCode {
 		reversed(VDIVPS),
 		alone(func(a VecVirtual) { VSQRTPS(a, a) }),
 	}
+}
+
+// boundLink returns the link for VMAXPS or VMINPS. These keep the accumulator if it is NaN, or if both values are zero.
+func (s isa) boundLink(extreme instruction) linkCode {
+	return linkCode{all: func(all bundle, at linkSite) {
+		bound := s.vec()
+		VBROADCASTSS(at.bound, bound)
+		for _, a := range all {
+			extreme(a, bound, a)
+		}
+	}}
+}
+
+// gateLink returns the link that takes its operand where a predicate holds for the accumulator and the bound.
+func (s isa) gateLink(predicate U8) linkCode {
+	return linkCode{all: func(all bundle, at linkSite) {
+		bound := s.vec()
+		VBROADCASTSS(at.bound, bound)
+		for i, a := range all {
+			VANDPS(at.floats.at(i*s.lanes(4)), s.holds(by(VCMPPS, predicate), bundle{a}, bundle{bound})[0], a)
+		}
+	}}
 }
 
 func (s isa) storeLink(all bundle, at linkSite) {
@@ -110,17 +138,25 @@ func chain(s isa) {
 	ADDQ(links, end)
 	first, n := integer(Param("lo")), integer(Param("hi"))
 	SUBQ(first, n)
+	period, phase := integer(Param("period")), integer(Param("phase"))
 	for _, registers := range []int{12, 4, 1} {
 		name, unit := fmt.Sprint("of", registers), registers*s.lanes(4)
 		repeat(name, n, unit, []stream{{ptr: first, size: 1}}, func([]*mask) {
-			s.chainTurn(name, registers, links, end, first)
+			s.chainTurn(name, registers, links, end, first, phase)
+			wrapped := GP64()
+			ADDQ(U32(uint32(unit)), phase)
+			MOVQ(phase, wrapped)
+			SUBQ(period, wrapped)
+			CMPQ(period, phase)
+			CMOVQLE(wrapped, phase)
 		})
 	}
 	finish()
 }
 
-// chainTurn writes the loop over the links for the elements from first on. Its labels begin with name.
-func (s isa) chainTurn(name string, registers int, links, end, first GPVirtual) {
+// chainTurn writes the loop over the links for the elements from first on, which are those from phase on in a cyclic
+// operand. Its labels begin with name.
+func (s isa) chainTurn(name string, registers int, links, end, first, phase GPVirtual) {
 	a := s.build(registers, func(_ int, v VecVirtual) { VXORPS(v, v, v) })
 	link, x, code, isScalar := GP64(), stream{ptr: GP64(), size: 4}, GP64(), GP64()
 	MOVQ(links, link)
@@ -152,10 +188,16 @@ func (s isa) chainTurn(name string, registers int, links, end, first GPVirtual) 
 	TESTQ(isScalar, isScalar)
 	JNZ(LabelRef(name + "scalar"))
 	floats := stream{ptr: GP64(), size: 4}
-	LEAQ(Mem{Base: x.ptr, Index: first, Scale: 4}, floats.ptr)
+	isCyclic, index := GP64(), GP64()
+	MOVBLZX(Mem{Base: link, Disp: linkIsCyclic - linkSize}, isCyclic.As32())
+	MOVQ(first, index)
+	TESTQ(isCyclic, isCyclic)
+	CMOVQNE(phase, index)
+	LEAQ(Mem{Base: x.ptr, Index: index, Scale: 4}, floats.ptr)
 	dispatch("vector", func(linkCode) bool { return true }, func(c linkCode, label string) {
 		if c.all != nil {
-			c.all(a, linkSite{floats, stream{ptr: x.ptr, size: 1, far: first}, label})
+			bools, bound := stream{ptr: x.ptr, size: 1, far: first}, Mem{Base: link, Disp: linkBound - linkSize}
+			c.all(a, linkSite{floats, bools, bound, label})
 			return
 		}
 		for i, v := range a {

@@ -14,6 +14,7 @@ import (
 type link struct {
 	op kernel.LinkOp
 	operand
+	bound float32
 }
 
 // chainedFrom is the length of a loop from which chains pay for their setup.
@@ -32,20 +33,56 @@ var linkOps = map[program.Code][2]kernel.LinkOp{
 // isLinkable reports whether an instruction can be a part of a chain.
 func (p *pending) isLinkable() bool {
 	n := p.node
+	if p.gate != nil {
+		return true
+	}
 	if n == nil || n.results[0].typ != program.Float32 || n.results[0].len < chainedFrom {
 		return false
 	}
 	if n.code == program.Select {
-		otherwise := n.args[2].scalar()
-		return otherwise != nil && cast[uint32](otherwise)[0] == 0
+		return n.args[2].isPositiveZero()
 	}
 	_, ok := linkOps[n.code]
 	return ok || n.code == program.Sqrt
 }
 
 // findChains marks the instructions that continue the chain of the one before them, and the values that exist only in
-// the accumulator. It first moves the loads that would interrupt a chain in front of it.
+// the accumulator.
 func (c *coder) findChains() {
+	c.moveFoldsBack()
+	c.moveLoadsForward()
+	for i, p := range c.code {
+		p.isChained = p.gate != nil // it exists only as a link
+		for _, input := range p.inputs {
+			input.lastRead = i
+		}
+	}
+	for i := 1; i < len(c.code); i++ {
+		before, p := c.code[i-1], c.code[i]
+		if before.isLinkable() && p.isLinkable() {
+			p.continuesChain, before.isChained, p.isChained = true, true, true
+			v := before.result
+			v.isAccumulated = v.memory == nil && v.lastRead == i && !p.readsFromMemory(v)
+		}
+	}
+}
+
+// moveFoldsBack moves the folds of linkable results to the end, so that they interrupt no chain.
+func (c *coder) moveFoldsBack() {
+	var code, folds []*pending
+	isLinked := map[*value]bool{}
+	for _, p := range c.code {
+		if isLinked[p.result] = p.isLinkable(); p.fold != nil && isLinked[p.inputs[0]] {
+			folds = append(folds, p)
+		} else {
+			code = append(code, p)
+		}
+	}
+	c.code = append(code, folds...)
+}
+
+// moveLoadsForward moves the loads that would interrupt a chain in front of it.
+func (c *coder) moveLoadsForward() {
 	start := 0 // of the linkable instructions before i
 	for i, p := range c.code {
 		if p.load != nil && p.result.memory == nil {
@@ -56,47 +93,79 @@ func (c *coder) findChains() {
 			start = i + 1
 		}
 	}
+}
+
+// shortenRegisters makes those registers cyclic that only chains read: of values that repeat, such as the mean of each
+// channel, and of values that a chain stores for its own later links. It returns the period.
+func (c *coder) shortenRegisters(tile int) (period int) {
+	cycle := kernel.Cycle{Period: kernel.ChainTurn}
+	if i := slices.IndexFunc(c.code, func(p *pending) bool { return p.period > 0 }); i >= 0 {
+		cycle.Period = roundUp(kernel.ChainTurn, c.code[i].period)
+	}
+	if cycle.Len() > tile {
+		return cycle.Period
+	}
+	chainOf, chain := map[*value]int{}, 0 // the index of a chain is that of its first instruction
 	for i, p := range c.code {
-		for _, input := range p.inputs {
-			input.lastRead = i
+		if !p.continuesChain {
+			chain = i
+		}
+		for _, v := range p.inputs {
+			if !p.isChained || !v.isKept && chainOf[v] != chain {
+				v.cyclic = 0
+			}
+		}
+		repeats := p.period > 0 && cycle.Period%p.period == 0
+		if r := p.result; r.hasRegister() && r.size == 4 && (p.isChained || repeats) {
+			r.cyclic, chainOf[r] = cycle.Len(), chain
 		}
 	}
-	for i := 1; i < len(c.code); i++ {
-		before, p := c.code[i-1], c.code[i]
-		if before.isLinkable() && p.isLinkable() {
-			p.continuesChain, before.isChained, p.isChained = true, true, true
-			v := before.result
-			isReadTwice := len(p.inputs) == 2 && p.inputs[0] == p.inputs[1] && p.node.code != program.Multiply
-			v.isAccumulated = v.memory == nil && v.lastRead == i && !isReadTwice
-		}
+	return cycle.Period
+}
+
+// readsFromMemory reports whether the links of an instruction need a value in memory, although it is the accumulator.
+func (p *pending) readsFromMemory(v *value) bool {
+	if p.gate != nil {
+		return p.inputs[1] == v
 	}
+	return len(p.inputs) == 2 && p.inputs[0] == p.inputs[1] && p.node.code != program.Multiply
 }
 
 // appendLinks appends the links of an instruction whose operands have their registers. accumulator is the value that
 // the links so far have computed, or nil.
 func (p *pending) appendLinks(links []link, accumulator *value) []link {
 	at := slices.Index(p.inputs, accumulator)
-	if at < 0 {
+	if at < 0 || p.gate != nil && at > 0 {
 		at = 0
-		if p.node.code == program.Select {
+		if p.gate == nil && p.node.code == program.Select {
 			at = 1
 		}
-		links = append(links, link{kernel.LinkLoad, p.args[at]})
+		links = append(links, link{op: kernel.LinkLoad, operand: p.args[at]})
 	}
-	switch code := p.node.code; {
-	case code == program.Sqrt:
-		links = append(links, link{op: kernel.LinkSqrt})
-	case code == program.Select:
-		links = append(links, link{kernel.LinkKeep, p.args[0]})
-	case code == program.Multiply && p.inputs[0] == p.inputs[1]:
-		links = append(links, link{op: kernel.LinkSquare})
-	default:
-		links = append(links, link{linkOps[code][at], p.args[1-at]})
-	}
+	links = append(links, p.operationLinks(at)...)
 	if !p.result.isAccumulated {
-		links = append(links, link{kernel.LinkStore, p.dst})
+		links = append(links, link{op: kernel.LinkStore, operand: p.dst})
 	}
 	return links
+}
+
+// operationLinks returns the links that compute an instruction if the accumulator is its input with index at.
+func (p *pending) operationLinks(at int) []link {
+	switch {
+	case p.gate != nil:
+		return []link{{p.gate.op, p.args[1], p.gate.bound}}
+	case p.node.code == program.Sqrt:
+		return []link{{op: kernel.LinkSqrt}}
+	case p.node.code == program.Select:
+		return []link{{op: kernel.LinkKeep, operand: p.args[0]}}
+	case p.node.code == program.Multiply && p.inputs[0] == p.inputs[1]:
+		return []link{{op: kernel.LinkSquare}}
+	}
+	other := p.args[1-at]
+	if links, ok := boundLinks(p.node.code, p.node.args[1-at], other); ok {
+		return links
+	}
+	return []link{{op: linkOps[p.node.code][at], operand: other}}
 }
 
 // prefetchedFrom is the length of a loop from which its tensors may be absent from the caches.
@@ -116,7 +185,7 @@ func (l *loop) addPrefetches(code []*pending) {
 	}
 	var links []link
 	add := func(o operand) {
-		next := link{kernel.LinkPrefetch, o}
+		next := link{op: kernel.LinkPrefetch, operand: o}
 		if o.memory != nil && o.size == 4 && !o.isScalar && !slices.Contains(links, next) {
 			links = append(links, next)
 		}
@@ -134,15 +203,16 @@ func (l *loop) addPrefetches(code []*pending) {
 	longest.chain = append(links, longest.chain...)
 }
 
-// runChain computes elements lo to hi of a loop with some length.
-func runChain(w *Workspace, s *kernel.Scratch, chain []link, room []byte, lo, hi, length int) {
-	links := s.Links(len(chain))
+// runChain computes a tile.
+func (l *loop) runChain(w *Workspace, s *kernel.Scratch, chain []link, room []byte, t tile) {
+	links, n := s.Links(len(chain)), t.hi-t.lo
 	for i := range chain {
-		l, ahead := &chain[i], 0
-		if l.op == kernel.LinkPrefetch {
-			ahead = min(hi-lo, length-hi)
+		from, to, ahead := &chain[i], &links[i], 0
+		if from.op == kernel.LinkPrefetch {
+			ahead = min(n, l.len-t.hi)
 		}
-		links[i] = kernel.Link{Op: l.op, IsScalar: l.isScalar, X: l.of(w, room, lo+ahead, hi+ahead)}
+		to.Op, to.IsScalar, to.IsCyclic, to.Bound = from.op, from.isScalar, from.cyclic > 0, from.bound
+		to.X = from.of(w, room, t.lo+ahead, t.hi+ahead)
 	}
-	kernel.Chain(links, hi-lo)
+	kernel.Chain(links, n, kernel.Cycle{Period: l.cycle, Phase: t.lo % l.cycle})
 }

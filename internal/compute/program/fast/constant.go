@@ -2,6 +2,7 @@ package fast
 
 import (
 	"bytes"
+	"math"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
@@ -44,6 +45,12 @@ func (v view) float32() (x float32, ok bool) {
 		return 0, false
 	}
 	return cast[float32](v.scalar())[0], true
+}
+
+// isPositiveZero reports whether a view is a constant that has the float32 +0 everywhere.
+func (v view) isPositiveZero() bool {
+	x, ok := v.float32()
+	return ok && math.Float32bits(x) == 0
 }
 
 // full returns an array of one float32.

@@ -12,7 +12,8 @@
 //     Transposes, broadcasts, slices, reversals and most reshapes only change the view, which products (product.go)
 //     read in place. An operation without a faster way becomes a call of package plain (fallback.go).
 //   - Fusion (fuse.go) collects element-wise operations, random bits and reductions in loops over tiles (loop.go).
-//     Runs of arithmetic take one pass (chain.go), and cheap values are computed again instead of being stored.
+//     Runs of arithmetic and of comparisons with constants take one pass (chain.go, compare.go), and cheap values are
+//     computed again instead of being stored.
 //   - Scheduling (schedule.go) and placement (memory.go) give each tensor an offset in one arena. A result overwrites
 //     an operand where it can, also the state of a While (control.go) and an input that it replaces.
 //   - Bundling (bundle.go) joins small independent loops, so that threads can share them.
@@ -96,6 +97,7 @@ func Compile(f *program.Function, options Options) *Plan {
 		steps = postpone(steps)
 	}
 	lastRead := lastReads(steps)
+	placeInOutputs(outputs, steps, lastRead)
 	copies := replace(replaced, replacing, steps, lastRead)
 	placeAll(arena, steps, lastRead)
 	c.resolvePlaces()

@@ -128,6 +128,28 @@ func delayStatistics(nodes []*node) (order []*node) {
 	return order
 }
 
+// delayFinalTasks moves the tasks whose results are only copied to outputs, such as the gradient of a layer's weights, to
+// the end. The groups of their operands then stay open, so that one loop repeats a normalization for that gradient and
+// for the gradient of the activation. The scheduler still runs such a task early.
+func delayFinalTasks(nodes []*node) (order []*node) {
+	isAwaited := map[*node]bool{} // by a node that stays in its place
+	var delayed []*node
+	for _, n := range slices.Backward(nodes) {
+		copiesFromTask := n.code == copyCode && n.args[0].of.node != nil && n.args[0].of.node.task != nil
+		if !isAwaited[n] && (n.task != nil || copiesFromTask) {
+			delayed = append(delayed, n)
+			continue
+		}
+		order = append(order, n)
+		for _, arg := range n.args {
+			isAwaited[arg.of.node] = true
+		}
+	}
+	order = append(delayed, order...)
+	slices.Reverse(order)
+	return order
+}
+
 func closeProducer(t *tensor) {
 	if t.node != nil && t.node.group != nil {
 		t.node.group.root().closed = true

@@ -17,6 +17,7 @@ type loop struct {
 	span  int // divides len; no tile crosses a multiple of it
 	chunk int // the elements of a span that one thread computes in order
 	tile  int
+	cycle int         // the period of the cyclic registers
 	room  int         // the bytes of all registers
 	cost  kernel.Cost // of an element
 }
@@ -40,11 +41,14 @@ type operand struct {
 	offset   int     // in bytes: of the loop's first element in memory, or of the register in the room
 	size     int     // of an element in bytes; 0 if there is no operand
 	isScalar bool    // memory has one element for the whole loop
+	cyclic   int     // if set, the register is an operand of a kernel.Cycle, and has so many elements
 }
 
 // of returns the memory of elements lo to hi.
 func (o *operand) of(w *Workspace, room []byte, lo, hi int) []byte {
 	switch {
+	case o.cyclic > 0:
+		return room[o.offset : o.offset+o.cyclic*o.size]
 	case o.memory == nil:
 		return room[o.offset : o.offset+(hi-lo)*o.size]
 	case o.isScalar:
@@ -101,7 +105,11 @@ func (l *loop) computeTile(w *Workspace, s *kernel.Scratch, room []byte, t, befo
 			x, y, z := in.args[0].of(w, room, lo, hi), in.args[1].of(w, room, lo, hi), in.args[2].of(w, room, lo, hi)
 			in.apply(in.dst.of(w, room, lo, hi), x, y, z)
 		case in.chain != nil:
-			runChain(w, s, in.chain, room, lo, hi, l.len)
+			l.runChain(w, s, in.chain, room, t)
+		case in.load != nil && in.dst.cyclic > 0:
+			if before == (tile{}) {
+				in.load.move(in.dst.of(w, room, lo, hi), 0, w.bytes(in.args[0].memory), 0, 0, in.dst.cyclic)
+			}
 		case in.load != nil:
 			if !t.repeats(before, in.period) {
 				in.load.move(in.dst.of(w, room, lo, hi), -lo, w.bytes(in.args[0].memory), 0, lo, hi)

@@ -1,6 +1,9 @@
 package fast
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // tileLen is the usual number of elements in a tile. The registers of a loop fit into the L2 cache, and the call of a
 // kernel takes a small part of its time. It is a multiple of plain.RowBlock, and of what kernel.Chain takes at once.
@@ -31,6 +34,7 @@ type pending struct {
 	result *value
 	inputs []*value
 	node   *node // if the instruction applies a function
+	gate   *gate // if it is one; the inputs are the compared and the passed value
 
 	isChained, continuesChain bool
 }
@@ -55,6 +59,7 @@ func compileGroup(g *group, owner *compiler) *step {
 	c.emitCanonicalization()
 	l := &loop{len: g.len}
 	l.chooseTiles(g, c.periods)
+	l.cycle = c.shortenRegisters(min(l.tile, l.len))
 	l.room = c.assignRegisters(min(l.tile, l.len))
 	l.code, l.cost = c.instructions(), elementCost(len(c.code))
 	l.addPrefetches(c.code)
@@ -79,7 +84,9 @@ func (c *coder) compute(n *node) *value {
 		result.memory = t
 		c.step.writes = append(c.step.writes, t)
 	}
-	switch {
+	switch gates, passed := c.gatesOf(n); {
+	case gates != nil:
+		c.emitGates(gates, c.operand(n, passed), result)
 	case n.fold != nil:
 		c.emit(instruction{fold: n.fold}, result, c.operand(n, n.args[0]))
 	case n.random != nil:
@@ -188,21 +195,23 @@ func (l *loop) chooseTiles(g *group, periods []int) {
 // assignRegisters sets the operands of all instructions, and returns the size of the registers in bytes. A register is
 // free again after the last read of its value.
 func (c *coder) assignRegisters(tile int) (room int) {
-	free := map[int][]int{} // offsets, by the size of an element
+	type kind struct{ size, cyclic int }
+	kindOf := func(v *value) kind { return kind{v.size, v.cyclic} }
+	free := map[kind][]int{} // offsets
 	for i, p := range c.code {
 		for j, input := range p.inputs {
 			p.args[j] = input.operand
 			if input.hasRegister() && !input.isKept && input.lastRead == i && !slices.Contains(p.inputs[:j], input) {
-				free[input.size] = append(free[input.size], input.offset)
+				free[kindOf(input)] = append(free[kindOf(input)], input.offset)
 			}
 		}
-		switch r, offsets := p.result, free[p.result.size]; {
+		switch r, offsets := p.result, free[kindOf(p.result)]; {
 		case !r.hasRegister():
 		case len(offsets) > 0 && !r.isKept:
-			r.offset, free[r.size] = offsets[len(offsets)-1], offsets[:len(offsets)-1]
+			r.offset, free[kindOf(r)] = offsets[len(offsets)-1], offsets[:len(offsets)-1]
 		default:
 			r.offset = room
-			room += roundUp(tile*r.size, alignment)
+			room += roundUp(cmp.Or(r.cyclic, tile)*r.size, alignment)
 		}
 		p.dst = p.result.operand
 	}

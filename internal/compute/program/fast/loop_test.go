@@ -2,6 +2,7 @@ package fast
 
 import (
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
@@ -123,6 +124,66 @@ func TestArithmeticWithAMaskIsOneChain(t *testing.T) {
 	}))
 	if loops := tasksOfType[*loop](plan.steps); len(loops) != 1 || len(loops[0].code) != 1 {
 		t.Error("the function is not one loop with one instruction")
+	}
+}
+
+func TestComparisonsWithConstantsAreLinksWithTheBitsOfPlain(t *testing.T) {
+	t.Parallel()
+	bounds := []float64{0, math.Copysign(0, -1), 0.5, -1, math.Inf(1), math.Inf(-1), math.NaN()}
+	f := build(t, func(b *programtest.Builder) (outputs []program.Value) {
+		x, y := floats(b, 700), floats(b, 700)
+		zero, sum := b.Full(b.Shape(x), 0), b.Apply(program.Add, x, y)
+		for _, bound := range bounds {
+			c := b.Full(b.Shape(x), bound)
+			within := b.Apply(program.And, b.Apply(program.Greater, x, c), b.Apply(program.Less, sum, zero))
+			outputs = append(outputs,
+				b.Apply(program.Maximum, b.Apply(program.Negate, x), c),
+				b.Apply(program.Minimum, c, b.Apply(program.Negate, y)),
+				b.Apply(program.Select, within, b.Apply(program.Multiply, y, c), zero),
+				b.Apply(program.Select, b.Apply(program.LessEqual, sum, c), zero, sum))
+		}
+		return outputs
+	})
+	for seed := range uint64(8) {
+		if diff := differenceFromPlain(f, programtest.Inputs(seed, f, programtest.Config{}), nil); diff != "" {
+			t.Errorf("seed %d: %s", seed, diff)
+		}
+	}
+	for _, l := range tasksOfType[*loop](Compile(f, Options{}).steps) {
+		if len(l.code) != 1 {
+			t.Errorf("a loop has %d instructions, want one chain", len(l.code))
+		}
+	}
+}
+
+func TestTheBackwardPassOfANormalizationIsOneChainInItsOutput(t *testing.T) {
+	t.Parallel()
+	for _, channels := range []int{3, 24, 200, 1000} {
+		dims := []int{20_000/channels + 1, channels}
+		plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+			ofChannel := func() program.Value { return b.Broadcast(floats(b, channels), dims, 1) }
+			deviations := b.Apply(program.Subtract, floats(b, dims...), ofChannel())
+			zero := b.Full(b.Shape(deviations), 0)
+			y := b.Apply(program.Maximum, b.Apply(program.Multiply, deviations, ofChannel()), zero)
+			above := floats(b, dims[0], 5)
+			ofWeights := matmul(b, b.Transpose(y, 1, 0), above)
+			gradient := matmul(b, above, floats(b, 5, channels))
+			gradient = b.Apply(program.Select, b.Apply(program.LessEqual, y, zero), zero, gradient)
+			overlap := b.Apply(program.Multiply, gradient, deviations)
+			return list(ofWeights, gradient, b.Reduce(program.Add, gradient, 0), b.Reduce(program.Add, overlap, 0))
+		}))
+		chains := 0
+		for _, l := range tasksOfType[*loop](plan.steps) {
+			for _, in := range l.code {
+				if in.apply != nil && l.len == product(dims) || in.load != nil && in.dst.cyclic == 0 {
+					t.Errorf("%d channels: an instruction needs a whole tile", channels)
+				}
+				chains += min(len(in.chain), 1)
+			}
+		}
+		if tensors := plan.Memory().Workspace / (4 * product(dims)); chains != 1 || tensors != 1 {
+			t.Errorf("%d channels: %d chains and %d tensors in the workspace, want 1 of each", channels, chains, tensors)
+		}
 	}
 }
 

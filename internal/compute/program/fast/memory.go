@@ -33,6 +33,26 @@ func lastReads(steps []*step) map[*tensor]int {
 	return last
 }
 
+// placeInOutputs lets each step that may overwrite an operand with an output find that operand in the output's memory.
+// The task before it then bears the cache misses of the output, while it computes. Outputs that replace inputs must
+// have no place yet.
+func placeInOutputs(outputs []*tensor, steps []*step, lastRead map[*tensor]int) {
+	isFree := map[*tensor]bool{} // it lies in an output, which no earlier tensor uses
+	for _, t := range outputs {
+		isFree[t] = t.placed
+	}
+	for i, s := range slices.Backward(steps) {
+		for _, r := range s.reuses {
+			_, isOutput := isFree[r.operand]
+			isLastRead := lastRead[r.operand] == i && !r.operand.placed && !isOutput
+			if isFree[r.result] && isLastRead && r.operand.bytes() == r.result.bytes() {
+				r.operand.placeIn(r.result, 0)
+				isFree[r.result], isFree[r.operand] = false, true
+			}
+		}
+	}
+}
+
 // leasesOf returns the leases of the results that have no place yet, in the order of their first steps.
 func leasesOf(steps []*step, lastRead map[*tensor]int) []*lease {
 	var leases []*lease

@@ -58,7 +58,7 @@ func needed(nodes []*node, outputs []*tensor) []*node {
 
 // steps returns the steps that compute the outputs, roughly in the order of the function.
 func (g *graph) steps(outputs []*tensor) []*step {
-	nodes := delayStatistics(needed(g.nodes, outputs))
+	nodes := delayStatistics(delayFinalTasks(needed(g.nodes, outputs)))
 	for _, t := range outputs {
 		t.stored = true
 	}
