@@ -147,6 +147,15 @@ func TestWinogradsGradientAddsItsParts(t *testing.T) {
 }
 
 // Only images that would take package plain a minute have bands, so the test sets their number.
+func TestSmallPlanesShareOnePassOverLargeWeights(t *testing.T) {
+	t.Parallel()
+	lastOfResNet := testLayer{[]int{4, 7, 7, 512}, 512, 1, 3, 1, 1, 1, 1}
+	passes := tasksOfType[*forward](Compile(lastOfResNet.function(t, program.Float32), Options{}).steps)
+	if len(passes) != 2 || passes[0].together != 4 || passes[1].together != 4 {
+		t.Errorf("the layer and the gradient of its input are not one strip each: %+v", passes)
+	}
+}
+
 func TestBandsOfRowsChangeNoBit(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"2D", "2D, dilated", "groups", "depthwise", "3D"} {

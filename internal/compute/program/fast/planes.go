@@ -35,8 +35,10 @@ func (g *graph) planes(l layer) view {
 	p := planes{conv: c, depth: l.Depth, x: g.dense(l.x), other: g.dense(l.other), depthwise: l.isDepthwise()}
 	p.count, p.together = l.Samples*l.Depth.Out, 1
 	p.bands = int(min(max(p.planeCost()/bandCost, 1), kernel.Cost(c.OH)))
-	if l.isFlat() && p.bands == 1 && !p.depthwise {
-		p.together = kernel.Convs{Conv: c, N: p.count}.AtOnce()
+	// Each strip reads all weights, so a plane with few pixels is never cut, even if it has much work.
+	together := kernel.Convs{Conv: c, N: p.count}.AtOnce()
+	if l.isFlat() && !p.depthwise && c.Together() > 1 && p.planeCost()*kernel.Cost(together) <= maxItemCost {
+		p.together, p.bands = together, 1
 	}
 	padded := (c.H + 2*(c.KH-1)*c.DH) * (c.W + 2*(c.KW-1)*c.DW)
 	g.needRoom(convBuffers, 4*(p.together*(2*padded*(c.C+32)+2*c.OH*c.OW*c.F)+c.KH*c.KW*c.F))
@@ -56,13 +58,19 @@ func (p *planes) planeCost() kernel.Cost {
 	return kernel.ProductCost(c.OH*c.OW, c.F, max(c.KH*c.KW*c.C/c.Groups, 16))
 }
 
-func (p *planes) strips() int { return ceilDiv(p.count, p.together) * p.bands }
+// eachStrip calls do for the strips of bands lo to hi, which are counted through all planes, unless the run is stopped.
+func (p *planes) eachStrip(w *Workspace, lo, hi int, do func(part strip)) {
+	for ; lo < hi && !w.stopped(); lo += p.together {
+		do(p.strip(lo/p.bands, min(p.together, hi-lo), lo%p.bands))
+	}
+}
 
-func (p *planes) strip(i int) strip {
-	c, first, band := &p.conv, i/p.bands*p.together, i%p.bands
+// strip returns a band of n planes. Several planes have only one band.
+func (p *planes) strip(first, n, band int) strip {
+	c := &p.conv
 	top, bottom := band*c.OH/p.bands, (band+1)*c.OH/p.bands
 	part, x0, x1 := c.Rows(top, bottom)
-	n, in, row := min(p.together, p.count-first), c.H*c.W*c.C, c.OW*c.F
+	in, row := c.H*c.W*c.C, c.OW*c.F
 	x := (first/p.depth.Out*p.depth.In + first%p.depth.Out*p.depth.Stride) * in
 	y := first * c.OH * row
 	return strip{kernel.Convs{Conv: part, N: n}, x + x0, x + (n-1)*in + x1, y + top*row, y + ((n-1)*c.OH+bottom)*row}
@@ -81,29 +89,33 @@ func asDepthwise(c *kernel.Conv) kernel.Depthwise {
 	}
 }
 
-// forward computes y. Its items are the strips.
+// forward computes y. Its items are the bands of all planes.
 type forward struct{ planes }
 
 func (f *forward) run(w *Workspace) error {
-	w.share(f, f.strips(), f.planeCost()/kernel.Cost(f.bands)*kernel.Cost(f.together*f.depth.Taps))
+	cost := f.planeCost() / kernel.Cost(f.bands) * kernel.Cost(f.depth.Taps)
+	if f.together > 1 {
+		w.shareCoarsely(f, f.count, cost)
+	} else {
+		w.share(f, f.count*f.bands, cost)
+	}
 	return nil
 }
 
 func (f *forward) compute(w *Workspace, s *kernel.Scratch, lo, hi int) {
 	x, filters := w.contiguous(&f.x), w.contiguous(&f.other)
 	size := len(filters) / f.depth.Taps
-	for i := lo; i < hi; i++ {
-		part := f.strip(i)
+	f.eachStrip(w, lo, hi, func(part strip) {
 		y := w.floats(f.result)[part.y0:part.y1]
 		if f.depthwise {
 			asDepthwise(&part.Conv).Forward(s, f.under(x, &part, 0), filters, nil, false, y)
-			continue
+			return
 		}
 		part.Forward(s, f.under(x, &part, 0), filters[:size], nil, false, y)
 		for tap := 1; tap < f.depth.Taps && !w.stopped(); tap++ {
 			part.ForwardAdd(s, f.under(x, &part, tap), filters[tap*size:][:size], y)
 		}
-	}
+	})
 }
 
 // filterGradient computes the gradient of w. Its chains run over all strips, so its items are groups of the rows of w,
@@ -129,18 +141,16 @@ func (f *filterGradient) run(w *Workspace) error {
 func (f *filterGradient) compute(w *Workspace, s *kernel.Scratch, lo, hi int) {
 	x, y, size := w.contiguous(&f.x), w.contiguous(&f.other), f.rows*f.conv.F
 	lo, hi = lo*filterRowsPerItem, min(hi*filterRowsPerItem, f.depth.Taps*f.rows)
-	for i := range f.strips() {
-		part := f.strip(i)
-		for tap := lo / f.rows; tap*f.rows < hi; tap++ {
-			if w.stopped() {
-				return
-			}
+	accumulate := false
+	f.eachStrip(w, 0, f.count*f.bands, func(part strip) {
+		for tap := lo / f.rows; tap*f.rows < hi && !w.stopped(); tap++ {
 			x, y, filters := f.under(x, &part, tap), y[part.y0:part.y1], w.floats(f.result)[tap*size:][:size]
 			if f.depthwise {
-				asDepthwise(&part.Conv).WeightGrad(s, x, y, filters, i > 0)
+				asDepthwise(&part.Conv).WeightGrad(s, x, y, filters, accumulate)
 			} else {
-				part.WeightGradRows(s, x, y, filters, max(lo-tap*f.rows, 0), min(hi-tap*f.rows, f.rows), i > 0)
+				part.WeightGradRows(s, x, y, filters, max(lo-tap*f.rows, 0), min(hi-tap*f.rows, f.rows), accumulate)
 			}
 		}
-	}
+		accumulate = true
+	})
 }
