@@ -12,15 +12,12 @@ import argparse
 import importlib
 import os
 import signal
-import socket
-import subprocess
-import sys
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 from keras_fit import BATCH, program, spread
+from two_processes import kill_a_node, run_ranks
 
 EPOCHS = 4
 
@@ -59,23 +56,6 @@ def keras_worker(net: str, steps: int, rank: int, address: str, is_killed: bool)
         print(f"keras.distribution: {milliseconds} ms", flush=True)
 
 
-def run_keras() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        address = f"127.0.0.1:{server.getsockname()[1]}"
-    commands = [[sys.executable, *sys.argv, f"--rank={rank}", f"--address={address}"] for rank in (0, 1)]
-    workers = [subprocess.Popen(command) for command in commands]
-    print(f"keras.distribution: exit codes {[worker.wait() for worker in workers]}", flush=True)
-
-
-def children(pid: int) -> list[int]:
-    return [int(child) for path in Path(f"/proc/{pid}/task").glob("*/children") for child in path.read_text().split()]
-
-
-def kill_a_node() -> None:
-    nodes = [node for launcher in children(os.getpid()) for node in children(launcher)]
-    os.kill(nodes[-1], signal.SIGKILL)
-
-
 def run_dlnode(net: str, steps: int, after_first_epoch: Callable[[], Any]) -> None:
     def fit(model: Any, x: Any, y: Any, **arguments: Any) -> Any:
         flags = ["--threads=1", "--no-standby"]
@@ -97,7 +77,7 @@ def main() -> None:
     if given.address:
         keras_worker(given.net, given.steps, given.rank, given.address, given.kill and given.rank == 1)
     else:
-        run_keras()
+        run_ranks("keras.distribution")
         run_dlnode(given.net, given.steps, kill_a_node if given.kill else lambda: None)
 
 

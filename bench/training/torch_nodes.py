@@ -13,16 +13,14 @@ import importlib
 import itertools
 import os
 import signal
-import socket
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable
-from pathlib import Path
 from typing import Any
 
 import torch
 from torch_program import BATCH, batches, network, step_of
+from two_processes import kill_a_node, run_ranks
 
 WARM_UP = 3  # updates
 
@@ -58,23 +56,6 @@ def ddp_worker(size: int, updates: int, rank: int, address: str, is_killed: bool
     torch.distributed.destroy_process_group()
 
 
-def run_ddp() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        address = f"127.0.0.1:{server.getsockname()[1]}"
-    commands = [[sys.executable, *sys.argv, f"--rank={rank}", f"--address={address}"] for rank in (0, 1)]
-    workers = [subprocess.Popen(command) for command in commands]
-    print(f"DDP: exit codes {[worker.wait() for worker in workers]}", flush=True)
-
-
-def children(pid: int) -> list[int]:
-    return [int(child) for path in Path(f"/proc/{pid}/task").glob("*/children") for child in path.read_text().split()]
-
-
-def kill_a_node() -> None:
-    nodes = [node for launcher in children(os.getpid()) for node in children(launcher)]
-    os.kill(nodes[-1], signal.SIGKILL)
-
-
 def run_dlnode(size: int, updates: int, after_warm_up: Callable[[], Any]) -> None:
     step, pool = step_of(network()), batches(BATCH, size)
     flags = ["--threads=1", "--no-standby"]
@@ -97,7 +78,7 @@ def main() -> None:
     if given.address:
         ddp_worker(given.size, updates, given.rank, given.address, given.kill and given.rank == 1)
     else:
-        run_ddp()
+        run_ranks("DDP")
         run_dlnode(given.size, updates, kill_a_node if given.kill else lambda: None)
 
 
