@@ -11,7 +11,7 @@ from typing import Any, Generic, TypeVar
 import torch
 
 from dlnode.torch import _private
-from dlnode.torch._trace._recorder import tensors_in
+from dlnode.torch._trace._tensors import tensors_in
 
 T = TypeVar("T")
 

@@ -21,7 +21,8 @@ from dlnode._graph._state import Entry
 from dlnode._refusals import TranslationError
 from dlnode._run._probe import run_step
 from dlnode.torch._trace._functions import Functions, recording
-from dlnode.torch._trace._recorder import Recorder, tensors_in
+from dlnode.torch._trace._recorder import Recorder
+from dlnode.torch._trace._tensors import tensors_in
 from torch import Tensor
 
 TABLE = Path(__file__).with_suffix(".txt")

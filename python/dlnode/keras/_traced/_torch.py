@@ -24,7 +24,8 @@ from dlnode.keras._traced._step import Conversion, Logs, Runnable, Step, Trace, 
 from dlnode.torch._cluster import require_supported_release
 from dlnode.torch._rules._table import BATCH, forbid
 from dlnode.torch._trace._functions import Functions, recording
-from dlnode.torch._trace._recorder import Recorder, key_of
+from dlnode.torch._trace._recorder import Recorder
+from dlnode.torch._trace._tensors import key_of
 
 STEP_ERRORS = (RuntimeError, IndexError)
 

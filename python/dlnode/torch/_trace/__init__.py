@@ -3,7 +3,7 @@
 Begin with _tracer, which finds or makes the trace for each batch. It has these parts:
 
     _recording                one call of the step, and the `Trace` that it gives
-      _recorder                 follows each ATen operation, with its views and writes
+      _recorder                 follows each ATen operation; _tensors has their views and writes
       _functions                replaces the functions that the recorder cannot follow; _recurrent those of RNNs
       _numbers                  stands for a Python number that changes from batch to batch
       _selections               stands for x[mask], whose length changes, until it is summed

@@ -12,7 +12,7 @@ from dlnode._refusals import TranslationError
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._numbers import is_plain
-from dlnode.torch._trace._recorder import HALVES, dtype_of
+from dlnode.torch._trace._tensors import HALVES, dtype_of
 
 
 class Batch:

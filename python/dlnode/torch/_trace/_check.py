@@ -19,9 +19,9 @@ from dlnode._graph._state import Arrays, Entry
 from dlnode._refusals import TranslationError
 from dlnode._run._probe import run_step
 from dlnode.torch._nests import map_leaves
-from dlnode.torch._trace._recorder import dtype_of
 from dlnode.torch._trace._recording import Recording
 from dlnode.torch._trace._steps import Trace
+from dlnode.torch._trace._tensors import dtype_of
 
 
 class Check:

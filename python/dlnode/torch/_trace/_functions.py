@@ -25,7 +25,8 @@ from dlnode.torch._rules._table import BATCH, RANDOM
 from dlnode.torch._trace import _numbers, _recurrent, _selections
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._numbers import Number
-from dlnode.torch._trace._recorder import NEEDS_VALUE, Recorder, tensors_in
+from dlnode.torch._trace._recorder import Recorder
+from dlnode.torch._trace._tensors import NEEDS_VALUE, tensors_in
 
 _PRINTS = "the step turns a tensor into text. Return the tensor, and print it in the loop"
 _EXPORTS = "the step gives a tensor to NumPy. Use PyTorch's functions, or return it"

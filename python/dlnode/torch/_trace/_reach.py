@@ -26,7 +26,7 @@ from dlnode._patching import without_collections
 from dlnode._walk import is_installed, is_library, is_of_library, is_scalar, nested_code
 from dlnode.torch import _private
 from dlnode.torch._trace._numbers import Number, is_plain
-from dlnode.torch._trace._recorder import Key, key_of
+from dlnode.torch._trace._tensors import Key, key_of
 
 Scheduler = torch.optim.lr_scheduler.LRScheduler
 

@@ -1,34 +1,25 @@
-"""Runs each ATen operation on the real tensors, and appends it to a graph.
-
-A tensor is known by its storage and its strides. So `.data`, writes through views, and tensors that belong to no module
-need no special case.
-"""
+"""Runs each ATen operation on the real tensors, and appends it to a graph."""
 
 from __future__ import annotations
 
 import contextlib
-import weakref
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any
 
 import torch
 from torch import Tensor
 
 from dlnode._graph._arrays import Array, apply
-from dlnode._graph._functions import TYPES, Unsupported, Value
-from dlnode._graph._layouts import inverse, memory_order, pick
+from dlnode._graph._functions import Unsupported, Value
+from dlnode._graph._layouts import inverse, memory_order
 from dlnode._graph._random import Generator
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._rules import _indices, _layers, _matrices, _noise, _views
-from dlnode.torch._rules._table import NOISE, RANDOM, RULES, VARIABLE, Graph, unsupported
+from dlnode.torch._rules._table import NOISE, RANDOM, RULES, unsupported
 from dlnode.torch._rules._views import VIEWS, View
 from dlnode.torch._trace._code import Place, profiling, users_line
-
-Key = tuple[Any, ...]
-
-HALVES = torch.float16, torch.bfloat16
+from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, HALVES, Tensors, dtype_of, tensors_in
 
 # No rule gets these.
 _OPTIONS = {"dtype", "layout", "device", "pin_memory", "memory_format", "non_blocking", "generator"}
@@ -36,37 +27,6 @@ _ONLY_OF_SHAPES = {"is_same_size", "_has_compatible_shallow_copy_type", "_assert
 _INDEXING = {"index", "index_put", "_index_put_impl"}
 _IN_TYPE_OF_OUT = {"sum", "prod", "mean", "cumsum", "cumprod", "arange", "linspace", "full", "rand", "randn"}
 _DRAWS_OF_AN_OPERATION = 4  # at most
-
-DYNAMIC_SHAPE = "the shape of a result depends on the data, as for x[mask]. Multiply by the mask, or use torch.where"
-NEEDS_VALUE = "the step needs the value of a tensor in Python, as `if loss > 1` does. Return it, or use torch.where"
-
-
-def dtype_of(tensor: Tensor) -> str:
-    name = str(tensor.dtype).removeprefix("torch.")
-    if name not in TYPES:
-        raise Unsupported(f"the type {name}")
-    return TYPES[name]
-
-
-def key_of(tensor: Tensor) -> Key:
-    """Return what identifies the elements of a tensor, as long as its storage exists."""
-    return id(tensor.untyped_storage()), *_form(tensor)
-
-
-def _form(tensor: Tensor) -> Key:
-    return tensor.storage_offset(), tuple(tensor.shape), tensor.stride(), tensor.dtype
-
-
-def _as_numpy(tensor: Tensor) -> Any:
-    """Return a copy, since a storage that NumPy has seen cannot be resized."""
-    return tensor.detach().clone().numpy()
-
-
-def tensors_in(nest: Any) -> list[Tensor]:
-    if isinstance(nest, (list, tuple)):
-        return [tensor for item in nest for tensor in tensors_in(item)]
-    return [nest] if isinstance(nest, Tensor) else []
-
 
 @contextlib.contextmanager
 def _refusing_on_errors(op: Any) -> Iterator[None]:
@@ -94,54 +54,9 @@ def _narrowed(array: Array, tensor: Tensor) -> Array:
     return apply("shift_right_arithmetic", apply("shift_left", array, 16), 16) if tensor.is_signed() else array & 0xFFFF
 
 
-@dataclass(eq=False)
-class _Node:
-    """A tensor. The present value of a view follows from that of its parent."""
-
-    array: Array
-    parent: _Node | None = None
-    view: View | None = None
-    source: Array | None = None  # the value of the parent from which `array` was taken
-
-    def read(self) -> Array:
-        if self.parent and self.view and (source := self.parent.read()) is not self.source:
-            self.array, self.source = self.view.get(source), source
-        return self.array
-
-    def write(self, array: Array) -> None:
-        if self.parent and self.view:
-            self.parent.write(self.view.put(self.parent.read(), array))
-            self.source = self.parent.read()
-        self.array = array
-
-
-class Outside(NamedTuple):
-    """A tensor that has existed before the step."""
-
-    tensor: Tensor
-    alias: Tensor  # it keeps the storage, which an assignment to `data` would replace
-    before: Tensor  # a copy
-    input: Value  # with its axes in the stored order
-    first: Array  # its value until it is written
-
-
-class Read(NamedTuple):
-    """Python has got the value of a tensor."""
-
-    array: Array
-    value: Any
-    place: Place
-    obstacle: str  # if that value depends on the data
-
-
-class Recorder(_private.DispatchMode):
-    """`stored_order` gives the order of the axes in which the nodes keep a tensor of the state."""
-
+class Recorder(Tensors, _private.DispatchMode):
     def __init__(self, stored_order: Callable[[Tensor], Sequence[int]], seeds: Collection[int] = ()) -> None:
-        super().__init__()
-        self.graph, self.stored_order = Graph(), stored_order
-        self.outside: dict[Key, Outside] = {}
-        self.reads: list[Read] = []
+        super().__init__(stored_order)
         self.has_halves = False  # whether float32 has replaced a type of 16 bits
 
         self.key = self.graph.input("uint64", [3], RANDOM)
@@ -150,11 +65,8 @@ class Recorder(_private.DispatchMode):
         self.noise: dict[Value, Tensor] = {}  # the numbers that PyTorch has drawn
         self._draws: dict[bytes, int] = {}  # the number of each, by the state of its generator
 
-        self._nodes: weakref.WeakKeyDictionary[Any, dict[Key, _Node]] = weakref.WeakKeyDictionary()  # by storage
         self._decomposing: list[Any] = []
         self._is_paused = False
-
-    # Tensors
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
@@ -165,64 +77,6 @@ class Recorder(_private.DispatchMode):
                 yield
         finally:
             self._is_paused = was_paused
-
-    def define(self, tensor: Tensor, array: Array) -> None:
-        """Give a new tensor its value."""
-        self._nodes[tensor.untyped_storage()] = {_form(tensor): _Node(array)}
-
-    def define_as_view(self, tensor: Tensor, parent: Tensor, view: View) -> None:
-        """Let a copy of some elements stand for a view of them. If that matters, the check sees a difference."""
-        node = self._node(parent)
-        self._nodes[tensor.untyped_storage()] = {_form(tensor): _Node(node.array, node, view)}
-
-    def take_as_input(self, tensor: Tensor, source: int, order: Sequence[int]) -> Value:
-        """Define a tensor by a new input, which has its axes in some order."""
-        value = self.graph.input(dtype_of(tensor), pick(tensor.shape, order), source)
-        node = _Node(Array(self.graph, value).transpose(inverse(order)))
-        self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = node
-        return value
-
-    def knows(self, tensor: Tensor) -> bool:
-        return _form(tensor) in self._nodes.get(tensor.untyped_storage(), ())
-
-    def value(self, arg: Any) -> Any:
-        """Return the present array of a tensor, a list with those of several, or any other argument as it is."""
-        if isinstance(arg, Tensor):
-            return self._node(arg).read()
-        return list(map(self.value, arg)) if isinstance(arg, (list, tuple)) else arg
-
-    def is_constant(self, tensor: Tensor) -> bool:
-        return not self.graph.sources[self.value(tensor).value]
-
-    def read(self, tensor: Tensor, obstacle: str = NEEDS_VALUE) -> None:
-        """Note that Python gets the value of a tensor."""
-        if not self.is_constant(tensor):
-            self.reads.append(Read(self.value(tensor), _as_numpy(tensor), Place.here(), obstacle))
-
-    def _node(self, tensor: Tensor) -> _Node:
-        if tensor.layout != torch.strided or tensor.is_nested:
-            raise Unsupported("a sparse tensor", "Use dense ones, and sparse=False in embeddings")
-        if not self.knows(tensor):
-            self._add_outside(tensor)
-        return self._nodes[tensor.untyped_storage()][_form(tensor)]
-
-    def _add_outside(self, tensor: Tensor) -> None:
-        if tensor.device.type != "cpu":
-            raise Unsupported(f"a tensor on {tensor.device}", "Keep the model and the data on the CPU")
-        if tensor.dtype in HALVES:
-            raise Unsupported(f"a state of the type {tensor.dtype}", "Call model.float()")
-        if not tensor.numel():
-            self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = _Node(self._constant(tensor))
-            return
-        value = self.take_as_input(tensor, VARIABLE, self.stored_order(tensor))
-        alias = tensor.detach()
-        self.outside[key_of(tensor)] = Outside(tensor, alias, alias.clone(), value, self.value(tensor))
-
-    def _like(self, tensor: Tensor | None) -> Any:
-        return None if tensor is None else Array(self.graph, Value(dtype_of(tensor), tuple(tensor.shape)))
-
-    def _constant(self, tensor: Tensor) -> Array:
-        return Array(self.graph, self.graph.constant(_as_numpy(tensor.to_dense()), dtype_of(tensor)))
 
     # Operations
 
@@ -306,10 +160,6 @@ class Recorder(_private.DispatchMode):
         for tensor, view in zip(tensors, rule(shape, [tuple(tensor.shape) for tensor in tensors], *args[1:])):
             self._define_view(tensor, parent, view)
         return result
-
-    def _define_view(self, tensor: Tensor, parent: _Node, view: View) -> None:
-        node = _Node(parent.array, parent, view) if tensor.numel() else _Node(self._constant(tensor))
-        self._nodes[tensor.untyped_storage()].setdefault(_form(tensor), node)
 
     def _draw(self, op: Any, rule: Callable[..., Array], args: Any, kwargs: dict[str, Any]) -> Any:
         """A generator that returns to an earlier state, as in a checkpoint of activations, repeats its numbers."""

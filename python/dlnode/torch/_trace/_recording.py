@@ -27,9 +27,10 @@ from dlnode.torch._trace._code import Observer, Place, line_of, profiling
 from dlnode.torch._trace._numbers import Number, is_plain
 from dlnode.torch._trace._optimizers import Optimizers
 from dlnode.torch._trace._reach import Scheduler, Snapshot, numbers_in
-from dlnode.torch._trace._recorder import DYNAMIC_SHAPE, Key, Read, Recorder, key_of
+from dlnode.torch._trace._recorder import Recorder
 from dlnode.torch._trace._selections import Selection
 from dlnode.torch._trace._steps import Guard, Phase, Result, Trace, Variable
+from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, Key, Read, key_of
 from dlnode.torch._trace._variables import Variables
 
 _LARGE = 4096  # elements of an activation that a step leaves behind, from which the nodes keep it only if it is read

@@ -13,7 +13,7 @@ from torch.nn import functional
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._trace._code import Place
-from dlnode.torch._trace._recorder import DYNAMIC_SHAPE
+from dlnode.torch._trace._tensors import DYNAMIC_SHAPE
 
 _OPERATORS = "add sub mul truediv pow and or xor".split()
 _UNARY_AND_COMPARISONS = "neg abs invert eq ne lt le gt ge".split()

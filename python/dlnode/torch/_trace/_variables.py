@@ -11,8 +11,8 @@ from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._rules._images import kernel_order
 from dlnode.torch._trace._reach import Snapshot
-from dlnode.torch._trace._recorder import dtype_of
 from dlnode.torch._trace._steps import Variable
+from dlnode.torch._trace._tensors import dtype_of
 
 
 class Variables:
