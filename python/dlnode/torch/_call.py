@@ -37,6 +37,8 @@ _MOST_AHEAD = 128  # batches that the nodes have got, and whose results the loop
 _AHEAD_BYTES = 512 << 20
 _LEAST_AHEAD = 3  # updates
 
+_NOT_FINITE = "is not finite"  # in the program's error for a gradient
+
 _REMEDIES = Remedies(
     "Read in parallel (num_workers= of a DataLoader), or cache what is not random",
     "scale them in the step",
@@ -81,6 +83,9 @@ class Call:
             self.abandon(has_failed=True)
             if line := next((line for line in str(error).splitlines() if FAILED_GUARD in line), None):
                 raise TranslationError(f"{line}. The model has the state before that batch") from None
+            if _NOT_FINITE in str(error) and (conditions := self._conditions()):
+                text = f"{error}. The nodes skip no batch, even if the step would because of {' or '.join(conditions)}"
+                raise ProgramError(text, error.returncode) from None
             raise
         except GeneratorExit:  # the cluster abandons the call, where it can report an error
             raise
@@ -88,6 +93,11 @@ class Call:
             self.abandon(has_failed=True)
             raise
         self._release()
+
+    def _conditions(self) -> list[str]:
+        """Return the lines in which the step tests the values of tensors. A NaN ends the run before they are tested."""
+        messages = (message for trace in self.tracer.traces for message in trace.violations if FAILED_GUARD in message)
+        return list(dict.fromkeys(message.removesuffix(f": {FAILED_GUARD}") for message in messages))
 
     # An epoch
 
@@ -188,7 +198,7 @@ class Call:
         if not nodes.has_state_after(end):
             if not self.is_done:  # otherwise the loop may have been left by an error, after which the call can resume
                 nodes.journal.end()
-            remedy = "Run the script again, which then begins this call anew"
+            remedy = "Run the script again, which then restarts this call"
             raise TranslationError(f"the loop needs the model of a batch that the resumed call has passed. {remedy}")
         if not self.is_done:
             nodes.journal.end()  # a restart would have to compute all steps again too

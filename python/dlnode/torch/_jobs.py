@@ -206,7 +206,7 @@ class Jobs:
             if not journal or journal.key != key or not run.given:
                 continue
             if not self.options.same_data and not journal.began_with(demand.first):
-                cause = f"this call begins anew, since the interrupted one in {run.path} had another first batch"
+                cause = f"this call restarts, since the interrupted one in {run.path} had another first batch"
                 self._say_once(f"{cause}. To resume that one, shuffle alike or pass same_data=True")
                 self._explained.add(run.path)
             elif self.workspace.take(run):

@@ -93,15 +93,15 @@ class Journal:
         """Raise ValueError unless a batch may stand for the one that the interrupted call has had."""
         if index >= len(self.batches):
             return
-        had, anew = self.batches[index], "To begin anew, delete that directory"
+        had, restart = self.batches[index], "To restart the call, delete that directory"
         if mark.flags != had.flags:
-            raise ValueError(f"the interrupted call in {self.run} had another number of batches. {anew}")
+            raise ValueError(f"the interrupted call in {self.run} had another number of batches. {restart}")
         if mark.settings != had.settings:
             cause = f"at batch {index}, the interrupted call in {self.run} had another learning rate or other number"
-            raise ValueError(f"{cause}. {anew}")
+            raise ValueError(f"{cause}. {restart}")
         if mark.data != had.data and not same_data:
             cause = f"batch {index} differs from the one that {self.run} has trained on"
-            raise ValueError(f"{cause}. To resume that call all the same, pass same_data=True. {anew}")
+            raise ValueError(f"{cause}. To resume that call all the same, pass same_data=True. {restart}")
 
     def note_results(self, results: dict[int, list[float]]) -> None:
         self.results |= results

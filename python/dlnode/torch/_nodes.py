@@ -284,11 +284,16 @@ class Nodes:
                         say(str(error))
 
 
+def _is_for_user(message: _events.Message) -> bool:
+    """Steps that a node could not save are not lost, since this machine computes them again from the feed."""
+    return "in no checkpoint of this node" not in message.text
+
+
 def _show(message: _events.Message) -> None:
-    if message.is_warning or message.is_news:
+    if _is_for_user(message) and (message.is_warning or message.is_news):
         say(message.text)
 
 
 def _show_warning(message: _events.Message) -> None:
-    if message.is_warning:
+    if _is_for_user(message) and message.is_warning:
         say(message.text)

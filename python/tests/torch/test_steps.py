@@ -362,6 +362,20 @@ def test_a_failed_check_leaves_the_state_before_its_batch(failing: str) -> None:
     compare(program)
 
 
+def test_a_step_that_would_skip_a_nan_names_its_condition(capsys: Any) -> None:
+    own, data = trainer(), batches(8)
+    data[5] = (data[5][0] * torch.nan, data[5][1])
+
+    def step(batch: Any) -> Any:
+        if not torch.isfinite(batch[0]).all():
+            return None
+        return own.step(batch)
+
+    with pytest.raises(ProgramError, match=r"skip no batch.*test_steps.py:\d+ `if not torch"), Cluster() as cluster:
+        list(cluster.train(step, data))
+    assert "in no checkpoint" not in capsys.readouterr().err
+
+
 @pytest.mark.parametrize(
     ("name", "wrong", "found"),
     [
