@@ -16,10 +16,12 @@ type gate struct {
 	bound      float32
 }
 
+type gateOps map[program.Code]kernel.LinkOp
+
 // The links for the comparisons of a Select, which passes its value where they hold, or where they don't.
 var (
-	passingIf     = map[program.Code]kernel.LinkOp{program.Greater: kernel.LinkIfAbove, program.Less: kernel.LinkIfBelow}
-	passingUnless = map[program.Code]kernel.LinkOp{program.LessEqual: kernel.LinkUnlessAtMost}
+	passingIf     = gateOps{program.Greater: kernel.LinkIfAbove, program.Less: kernel.LinkIfBelow}
+	passingUnless = gateOps{program.LessEqual: kernel.LinkUnlessAtMost}
 )
 
 // gatesOf returns gates that compute a member if they pass a value one after another, or nil if there are none.
@@ -35,9 +37,9 @@ func (c *coder) gatesOf(n *node) (_ []gate, passed view) {
 	return nil, view{}
 }
 
-// gatesFor returns the gates for a condition that a member reads, or nil if it needs a tile of Bool. A Select that passes
-// its value where two comparisons hold has a gate for each.
-func (c *coder) gatesFor(reader *node, condition view, ops map[program.Code]kernel.LinkOp) []gate {
+// gatesFor returns the gates for a condition that a member reads, or nil if it needs a tile of Bool. A Select that
+// passes its value where two comparisons hold has a gate for each.
+func (c *coder) gatesFor(reader *node, condition view, ops gateOps) []gate {
 	n := condition.of.node
 	if !reader.canInline(condition) || !c.members[n] || c.stores(n) {
 		return nil
@@ -48,7 +50,8 @@ func (c *coder) gatesFor(reader *node, condition view, ops map[program.Code]kern
 		}
 	}
 	if _, passesIf := ops[program.Greater]; passesIf && n.code == program.And && reader.code == program.Select {
-		if first, second := c.gatesFor(n, n.args[0], ops), c.gatesFor(n, n.args[1], ops); first != nil && second != nil {
+		first, second := c.gatesFor(n, n.args[0], ops), c.gatesFor(n, n.args[1], ops)
+		if first != nil && second != nil {
 			return append(first, second...)
 		}
 	}
@@ -67,8 +70,8 @@ func (c *coder) emitGates(gates []gate, passed, result *value) {
 	}
 }
 
-// boundLinks returns links for the maximum or minimum of the accumulator and a constant, which is a view and an operand.
-// They are faster than the general links, which also handle NaN and both zeros in the constant.
+// boundLinks returns links for the maximum or minimum of the accumulator and a constant, which is a view and an
+// operand. They are faster than the general links, which also handle NaN and both zeros in the constant.
 func boundLinks(code program.Code, constant view, inMemory operand) (_ []link, ok bool) {
 	bound, ok := constant.float32()
 	isNegativeZero := bound == 0 && !constant.isPositiveZero()

@@ -146,7 +146,6 @@ func TestWinogradsGradientAddsItsParts(t *testing.T) {
 	}
 }
 
-// Only images that would take package plain a minute have bands, so the test sets their number.
 func TestSmallPlanesShareOnePassOverLargeWeights(t *testing.T) {
 	t.Parallel()
 	lastOfResNet := testLayer{[]int{4, 7, 7, 512}, 512, 1, 3, 1, 1, 1, 1}
@@ -156,6 +155,7 @@ func TestSmallPlanesShareOnePassOverLargeWeights(t *testing.T) {
 	}
 }
 
+// Only images that would take package plain a minute have bands, so the test sets their number.
 func TestBandsOfRowsChangeNoBit(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"2D", "2D, dilated", "groups", "depthwise", "3D"} {

@@ -128,15 +128,17 @@ func delayStatistics(nodes []*node) (order []*node) {
 	return order
 }
 
-// delayFinalTasks moves the tasks whose results are only copied to outputs, such as the gradient of a layer's weights, to
-// the end. The groups of their operands then stay open, so that one loop repeats a normalization for that gradient and
-// for the gradient of the activation. The scheduler still runs such a task early.
+// delayFinalTasks moves the tasks whose results are only copied to outputs, such as the gradient of a layer's weights,
+// to the end. The groups of their operands then stay open, so that one loop repeats a normalization for that gradient
+// and for the gradient of the activation. The scheduler still runs such a task as soon as that frees memory.
 func delayFinalTasks(nodes []*node) (order []*node) {
 	isAwaited := map[*node]bool{} // by a node that stays in its place
+	isTemporary := func(arg view) bool { return arg.of.node != nil && !arg.of.placed }
 	var delayed []*node
 	for _, n := range slices.Backward(nodes) {
 		copiesFromTask := n.code == copyCode && n.args[0].of.node != nil && n.args[0].of.node.task != nil
-		if !isAwaited[n] && (n.task != nil || copiesFromTask) {
+		mayWait := !isAwaited[n] && !n.canFail && slices.ContainsFunc(n.args, isTemporary)
+		if mayWait && (n.task != nil || copiesFromTask) {
 			delayed = append(delayed, n)
 			continue
 		}

@@ -182,7 +182,7 @@ func TestTheBackwardPassOfANormalizationIsOneChainInItsOutput(t *testing.T) {
 			}
 		}
 		if tensors := plan.Memory().Workspace / (4 * product(dims)); chains != 1 || tensors != 1 {
-			t.Errorf("%d channels: %d chains and %d tensors in the workspace, want 1 of each", channels, chains, tensors)
+			t.Errorf("%d channels: %d chains and %d temporaries, want 1 of each", channels, chains, tensors)
 		}
 	}
 }

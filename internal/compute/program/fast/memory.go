@@ -33,9 +33,8 @@ func lastReads(steps []*step) map[*tensor]int {
 	return last
 }
 
-// placeInOutputs lets each step that may overwrite an operand with an output find that operand in the output's memory.
-// The task before it then bears the cache misses of the output, while it computes. Outputs that replace inputs must
-// have no place yet.
+// placeInOutputs computes an operand in the memory of the output that will overwrite it. The cache misses of the output
+// then overlap with the arithmetic of the earlier task. Outputs that replace inputs must have no place yet.
 func placeInOutputs(outputs []*tensor, steps []*step, lastRead map[*tensor]int) {
 	isFree := map[*tensor]bool{} // it lies in an output, which no earlier tensor uses
 	for _, t := range outputs {

@@ -35,7 +35,7 @@ func (g *graph) planes(l layer) view {
 	p := planes{conv: c, depth: l.Depth, x: g.dense(l.x), other: g.dense(l.other), depthwise: l.isDepthwise()}
 	p.count, p.together = l.Samples*l.Depth.Out, 1
 	p.bands = int(min(max(p.planeCost()/bandCost, 1), kernel.Cost(c.OH)))
-	// Each strip reads all weights, so a plane with few pixels is never cut, even if it has much work.
+	// Each strip reads all weights, so planes with few pixels share one, unless a run could then not stop in time.
 	together := kernel.Convs{Conv: c, N: p.count}.AtOnce()
 	if l.isFlat() && !p.depthwise && c.Together() > 1 && p.planeCost()*kernel.Cost(together) <= maxItemCost {
 		p.together, p.bands = together, 1
@@ -58,7 +58,8 @@ func (p *planes) planeCost() kernel.Cost {
 	return kernel.ProductCost(c.OH*c.OW, c.F, max(c.KH*c.KW*c.C/c.Groups, 16))
 }
 
-// eachStrip calls do for the strips of bands lo to hi, which are counted through all planes, unless the run is stopped.
+// eachStrip calls do for the strips that cover items lo to hi, until the run is stopped. Item i is band i%bands of
+// plane i/bands.
 func (p *planes) eachStrip(w *Workspace, lo, hi int, do func(part strip)) {
 	for ; lo < hi && !w.stopped(); lo += p.together {
 		do(p.strip(lo/p.bands, min(p.together, hi-lo), lo%p.bands))
