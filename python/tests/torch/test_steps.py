@@ -15,6 +15,7 @@ import pytest
 import torch
 from dlnode.torch import Cluster, DifferenceWarning, ProgramError, TranslationError
 from dlnode.torch._rules._table import RULES
+from dlnode.torch._trace._batches import Batch
 from loops import Trainer, assert_same, batches, compare, network, seed, trainer
 from torch import nn, optim
 from torch.nn import functional
@@ -360,6 +361,16 @@ def test_a_failed_check_leaves_the_state_before_its_batch(failing: str) -> None:
         return losses, own.state
 
     compare(program)
+
+
+@pytest.mark.parametrize("dtype", [torch.float32, torch.float16, torch.int64])
+def test_a_large_tensor_of_a_batch_is_copied_in_its_layout(dtype: torch.dtype) -> None:
+    source = torch.randint(100, (8, 64, 64, 64)).to(dtype).permute(0, 3, 1, 2)[:, 1:]
+    wanted = source.clone()
+    (copy,) = Batch(source, 0).tensors
+    source.zero_()
+    assert copy.stride() == wanted.stride()
+    assert torch.equal(copy, wanted.float() if dtype.is_floating_point else wanted)
 
 
 def test_a_step_that_would_skip_a_nan_names_its_condition(capsys: Any) -> None:

@@ -14,6 +14,8 @@ from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._numbers import is_plain
 from dlnode.torch._trace._tensors import HALVES, dtype_of
 
+_HUGE_FROM = 4 << 20  # bytes of an array
+
 
 class Batch:
     """Its tensors and numbers are inputs of the step. Its booleans and single texts select a trace.
@@ -39,7 +41,7 @@ class Batch:
         if isinstance(leaf, torch.Tensor) and leaf.layout == torch.strided and leaf.device.type == "cpu":
             self.has_halves |= leaf.dtype in HALVES
             dtype = torch.float32 if leaf.dtype in HALVES else leaf.dtype
-            self.tensors.append(leaf.detach().to(dtype, copy=True).requires_grad_(leaf.requires_grad))
+            self.tensors.append(_copy(leaf.detach(), dtype).requires_grad_(leaf.requires_grad))
             form.append((leaf.shape, leaf.dtype, leaf.requires_grad))
             return self.tensors[-1]
         if is_plain(leaf):
@@ -59,6 +61,15 @@ class Batch:
         tensors = (self.tensors[index] for index in indices)
         lengths = collections.Counter(x.shape[self.order(x)[0]] for x in tensors if x.ndim and x.numel())
         return max(lengths, key=lengths.__getitem__, default=0)
+
+
+def _copy(tensor: torch.Tensor, dtype: torch.dtype) -> torch.Tensor:
+    """A large copy gets its memory from NumPy, which asks for huge pages. Page faults would take most of the time."""
+    size = tensor.numel() * dtype.itemsize
+    if size < _HUGE_FROM:
+        return tensor.to(dtype, copy=True)
+    memory = torch.from_numpy(np.empty(size, "uint8")).view(dtype)
+    return memory.as_strided(tensor.shape, torch.empty_like(tensor, device="meta").stride()).copy_(tensor)
 
 
 def selects_trace(leaf: Any) -> bool:
