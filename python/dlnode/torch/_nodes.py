@@ -285,7 +285,7 @@ class Nodes:
 
 
 def _is_for_user(message: _events.Message) -> bool:
-    """Steps that a node could not save are not lost, since this machine computes them again from the feed."""
+    """Report False for the warning about unsaved steps, which this machine computes again from the feed."""
     return "in no checkpoint of this node" not in message.text
 
 

@@ -156,3 +156,8 @@ def within_backward(mode: Any) -> contextlib.AbstractContextManager[None]:
 def assert_later(condition: Any, message: str) -> None:
     """Raise an error unless a scalar tensor is true, without giving its value to Python."""
     torch._assert_async(condition, message)
+
+
+def require(condition: torch.Tensor, message: str) -> None:
+    """Raise an error unless a condition holds. It is an operator, so a trace keeps it."""
+    torch._assert_async(condition, message)

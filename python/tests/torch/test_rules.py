@@ -93,6 +93,15 @@ def test_an_assertion_fails_where_pytorch_raises_an_error() -> None:
     require_none("invalid", fault_of, failing_line)
 
 
+def test_ids_after_the_last_bag_fail_an_assertion() -> None:
+    text = "F.embedding_bag(ids(b, 6), f(b, 3), given([0, 2, 6]) - given([0, 0, 2]) * flag, include_last_offset=True)"
+    example = Example("", 1, text)
+    inputs = Inputs(example, SEED, 1)
+    in_pytorch(inputs)  # which accepts them
+    (computed,) = in_program([record(example, SEED)], [inputs])
+    assert any("the last offset" in message for message in computed.failures)
+
+
 def distance(x: Any, y: Any) -> float:
     """Return the statistic of Kolmogorov and Smirnov. Numbers that differ only by rounding count as equal."""
     x, y = (np.sort(np.ravel(sample).astype("float64")) for sample in (x, y))

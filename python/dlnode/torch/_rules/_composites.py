@@ -14,13 +14,16 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
+from dlnode.torch import _private
+
 
 def _embedding_bag(ids: Tensor, table: Tensor, offsets: Any = None, **options: Any) -> Tensor:
     """The options come by name from torch.nn.functional."""
     mode, weights, padding = options["mode"], options["per_sample_weights"], options["padding_idx"]
     if ids.ndim == 2:
         offsets = torch.arange(0, ids.numel(), ids.shape[1])
-    elif options["include_last_offset"]:
+    elif options["include_last_offset"]:  # PyTorch leaves later IDs out of its result, but not out of its gradient
+        _private.require(offsets[-1] == len(ids), "the last offset of embedding_bag must be the number of its IDs")
         offsets = offsets[:-1]
     ids, count = ids.flatten(), len(offsets)
     bags = torch.searchsorted(offsets.long(), torch.arange(len(ids)), right=True) - 1

@@ -49,6 +49,8 @@ class _Alignments:
         durations, lengths = (part.astype("int32").reshape((texts, 1)) for part in given)
         forbid((durations < 0) | (durations > steps), f"an input length is not between 0 and {steps}")
         forbid((lengths < 0) | (lengths > targets.shape[-1]), "a target length is negative or too large")
+        if targets.rank == 1:
+            forbid(lengths.sum().not_equal(targets.size), f"the target lengths do not add up to {targets.size}")
 
         room = targets.shape[1] if targets.rank == 2 else min(targets.size, steps)
         states = x.of(Value("int32", (texts, 2 * room + 1))).positions(1)

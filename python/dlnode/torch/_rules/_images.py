@@ -21,7 +21,6 @@ from dlnode.torch._rules._table import RULES, rule
 
 Shape = tuple[int, ...]
 
-_LARGEST_DENSE = 512 * 512  # elements of the matrix that resamples an axis; a larger one is applied by gathers
 
 
 def kernel_order(rank: int) -> list[int]:
@@ -265,12 +264,10 @@ def _resample(x: Array, axis: int, matrix: _Matrix) -> Array:
     rows, weights = matrix.by_columns()
     if len(rows) == 1 and (weights == 1).all():
         return take(x, [*[None] * axis, constant_indices(x, rows[0])])
-    if before * after <= _LARGEST_DENSE:
-        dense = np.zeros((before, after))
-        dense[matrix.rows, matrix.columns] = matrix.weights
-        return x.constant(dense).spread((*head, before, after), [axis, axis + 1]).dot(x, axis, axis, batch=axis)
     taps = take(x, [*[None] * axis, constant_indices(x, rows)])
-    return (taps * x.constant(weights).spread(taps.shape, [axis, axis + 1])).sum([axis])
+    factors = x.constant(weights).spread(taps.shape, [axis, axis + 1])
+    terms = taps * factors if weights.all() else where(factors.equal(0), 0, taps * factors)  # which stops a NaN
+    return terms.sum([axis])
 
 
 def _only_selects(name: str) -> bool:

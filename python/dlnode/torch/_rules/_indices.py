@@ -23,8 +23,14 @@ _COMBINERS = {
 Indices = Sequence["Array | None"]
 
 
+def widened(ids: Array) -> Array:
+    """Return indices in a type that also holds the numbers with which they are compared."""
+    return ids.astype("int32") if ids.dtype in ("int8", "uint8") else ids
+
+
 def checked(ids: Array, size: int, wraps: bool = False) -> Array:
     """Return indices from 0 to size - 1, as int32, for which the nodes have vector kernels."""
+    ids = widened(ids)
     forbid((ids < (-size if wraps else 0)) | (ids >= size), f"an index is out of range for an axis of size {size}")
     ids = ids.astype("int32")
     return where(ids < 0, ids + size, ids) if wraps else ids

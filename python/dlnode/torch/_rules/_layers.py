@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from dlnode._graph._arrays import Array, apply, where
-from dlnode.torch._rules._indices import checked, take, take_along
+from dlnode.torch._rules._indices import checked, take, take_along, widened
 from dlnode.torch._rules._sums import moments
 from dlnode.torch._rules._table import rule, with_axis
 
@@ -130,6 +130,7 @@ def _log_softmax_backward(out: Array, gradient: Array, y: Array, dim: int, dtype
 
 def _classes(x: Array, target: Array, weights: Array | None, ignored: int) -> tuple[int, Array, Array, Array]:
     """Return the axis of the classes, and for each sample its class, whether it counts, and its weight."""
+    target = widened(target)
     axis, counts = min(1, x.rank - 1), target.not_equal(ignored)
     classes = checked(where(counts, target, 0), x.shape[axis])
     return axis, classes, counts, where(counts, take(weights, [classes]) if weights else x.constant(1), 0)

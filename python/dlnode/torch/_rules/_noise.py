@@ -39,6 +39,8 @@ def _standard(generator: Generator, out: Array, *_: Any) -> Array:
 
 @rule("normal.Tensor_float normal.float_Tensor normal.Tensor_Tensor normal.float_float", NOISE)
 def _normal(generator: Generator, out: Array, mean: Operand, deviation: Operand, *_: Any) -> Array:
+    if isinstance(deviation, Array):
+        forbid(deviation < 0, "a standard deviation is negative")
     return _standard(generator, out) * deviation + mean
 
 

@@ -131,7 +131,11 @@ def _clamp(out: Array, x: Array, low: Operand | None, high: Operand | None) -> A
 
 @rule("lerp")
 def _lerp(out: Array, x: Array, y: Array, weight: Operand) -> Array:
-    return x + out.filled(weight) * (y - x)
+    """PyTorch starts from the nearer end, so that a weight of 1 gives exactly y."""
+    share = out.filled(weight)
+    if not isinstance(weight, Array):
+        return x + share * (y - x) if abs(weight) < 0.5 else y - (1 - share) * (y - x)
+    return where(apply("abs", share) < 0.5, x + share * (y - x), y - (1 - share) * (y - x))
 
 
 @rule("hardtanh_backward")
@@ -177,8 +181,6 @@ rule("sigmoid_backward")(lambda out, gradient, y: gradient * (1 - y) * y)
 rule("tanh_backward")(lambda out, gradient, y: gradient * (1 - y * y))
 rule("isnan")(lambda out, x: x.not_equal(x))
 rule("signbit")(lambda out, x: (x < 0) | (1 / x.astype(common_type(x, 1.0)) < 0))
-rule("log2")(lambda out, x: apply("log", out.filled(x)) / math.log(2))
-rule("log10")(lambda out, x: apply("log", out.filled(x)) / math.log(10))
 rule("exp2")(lambda out, x: apply("power", 2, out.filled(x)))
 rule("atan")(lambda out, x: apply("atan2", out.filled(x), 1))
 rule("asin")(lambda out, x: apply("atan2", out.filled(x), _cathetus(out.filled(x))))
@@ -199,7 +201,7 @@ def _assert(out: None, x: Array, message: str = "an assertion has failed") -> No
     forbid(x.equal(0), message)
 
 
-# New tensors. One like another has that one's values, which any may have, and so its order in memory.
+# New tensors. The values of empty_like are arbitrary, so it copies its operand, which keeps the order in memory.
 
 rule("clone _to_copy empty_like")(lambda out, x: out.filled(x))
 rule("copy fill full_like")(lambda out, _, x, *options: out.filled(x))

@@ -29,6 +29,10 @@ def _log(x: Array) -> Array:
     return apply("log", x)
 
 
+_wide("log2")(lambda x: _log(x) / math.log(2))  # in float32, the quotient would miss some integers
+_wide("log10")(lambda x: _log(x) / math.log(10))
+
+
 def _total(terms: Sequence[Array]) -> Array:
     return functools.reduce(Array.__add__, terms)
 

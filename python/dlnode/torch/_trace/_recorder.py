@@ -28,6 +28,7 @@ _INDEXING = {"index", "index_put", "_index_put_impl"}
 _IN_TYPE_OF_OUT = {"sum", "prod", "mean", "cumsum", "cumprod", "arange", "linspace", "full", "rand", "randn"}
 _DRAWS_OF_AN_OPERATION = 4  # at most
 
+
 @contextlib.contextmanager
 def _refusing_on_errors(op: Any) -> Iterator[None]:
     """PyTorch has accepted the arguments of an operator, so an error only shows that its translation lacks a case."""
@@ -303,7 +304,7 @@ class Recorder(Tensors, _private.DispatchMode):
 
     def _op_bincount(self, op: Any, ids: Tensor, weights: Tensor | None = None, minlength: int = 0) -> Any:
         """The shape is static if `minlength` is the number of all classes."""
-        if self.is_constant(ids) or not minlength or ids.numel() and ids.max() >= minlength:
+        if self.is_constant(ids) or not minlength or ids.numel() and int(ids.max()) >= minlength:
             return self._computed_now(op, (ids, weights, minlength), {})
         return self._apply(op, _indices.bincount, (ids, weights), {"minlength": minlength})
 
