@@ -72,7 +72,8 @@ func (c *coder) moveFoldsBack() {
 	var code, folds []*pending
 	isLinked := map[*value]bool{}
 	for _, p := range c.code {
-		if isLinked[p.result] = p.isLinkable(); p.fold != nil && isLinked[p.inputs[0]] {
+		isLinked[p.result] = p.isLinkable()
+		if p.fold != nil && isLinked[p.inputs[0]] {
 			folds = append(folds, p)
 		} else {
 			code = append(code, p)
