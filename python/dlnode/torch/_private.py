@@ -20,6 +20,7 @@ __all__ = ["DispatchMode"]
 WITHOUT_OVERRIDES = torch._C._disabled_torch_function_impl  # as the __torch_function__ of a subclass
 
 MODULE_MEMBERS = "_parameters", "_buffers", "_modules"  # the dictionaries whose items a module shows as attributes
+LAST_RATES = "_last_lr"  # the list that get_last_lr of a scheduler returns
 
 
 def ignoring_subclasses() -> Any:

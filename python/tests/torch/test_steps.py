@@ -73,6 +73,38 @@ def test_schedulers_before_and_after_their_optimizers() -> None:
     compare(program)
 
 
+@pytest.mark.parametrize("stepper", ["step", "source"])
+def test_a_step_reads_the_numbers_of_its_scheduler(stepper: str) -> None:
+    """The rate changes only after the batches that are traced."""
+
+    def program(cluster: Any) -> Any:
+        own = trainer()
+        scheduler = lr_scheduler.StepLR(own.optimizer, 9, gamma=0.5)
+
+        def step(batch: Any) -> Any:
+            before = scheduler.get_last_lr()[0]
+            own.step((batch[0] * (1 + before), batch[1]))
+            if stepper == "step":
+                scheduler.step()
+            return before, scheduler.get_last_lr()[0]
+
+        def source() -> Any:
+            for batch in batches(20):
+                yield batch
+                if stepper == "source":
+                    scheduler.step()
+
+        def count(batch: Any) -> Any:
+            own.step(batch)
+            scheduler.step()
+            return scheduler.last_epoch // 9
+
+        rates = [(result, scheduler.get_last_lr()) for result in cluster.train(step, source())]
+        return rates, list(cluster.train(count, batches(20))), own.state, scheduler.last_epoch
+
+    compare(program)
+
+
 def test_numbers_of_python() -> None:
     """The step counts, sets its rate by a formula, and accumulates by the number of its batch."""
 

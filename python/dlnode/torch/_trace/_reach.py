@@ -60,6 +60,23 @@ class _Attributes:
         delattr(self.owner, name)
 
 
+class _LastRates:
+    """The last rates of a scheduler, with the interface of a dictionary. Each of its steps makes a new list of them."""
+
+    def __init__(self, scheduler: Any) -> None:
+        self.attributes = vars(scheduler)
+
+    @property
+    def rates(self) -> dict[int, Any]:
+        return dict(enumerate(self.attributes.get(_private.LAST_RATES, ())))
+
+    def get(self, index: int, default: Any = None) -> Any:
+        return self.rates.get(index, default)
+
+    def __setitem__(self, index: int, rate: Any) -> None:
+        self.attributes[_private.LAST_RATES] = list((self.rates | {index: rate}).values())  # others keep the old list
+
+
 class Place(NamedTuple):
     path: str
     container: Any
@@ -119,6 +136,7 @@ class Snapshot:
         self.tensors: dict[str, torch.Tensor] = {}  # each under its first path
         self.first_paths: dict[Key, str] = {}  # of the dense ones, by their elements, which several may share
         self.optimizer_paths: set[str] = set()  # of the gradients and the states of optimizers
+        self.scheduler_paths: set[str] = set()  # of the numbers of schedulers
         self.objects: dict[int, tuple[str, Any]] = {}  # each with its first path, by id
         self.progress: dict[str, Any] = {}  # of what changes without an assignment, such as a random generator
         self._holders: dict[int, list[Holder]] = collections.defaultdict(list)  # by the id of their owner
@@ -169,7 +187,7 @@ class Snapshot:
 
     def _hold(
         self, owner: Any, path: str, container: Any, members: Iterable[tuple[str, Any, Any]], is_whole: bool = False
-    ) -> None:
+    ) -> list[Place]:
         """Each member is a path, a key, and the name by which code reads it or None."""
         places = []
         for inner, key, name in members:
@@ -185,6 +203,7 @@ class Snapshot:
         is_named = container is getattr(owner, "__dict__", None)
         length = len(container) if is_whole else 0
         self._holders[id(owner)].append(Holder(path, container, places, is_whole, is_named, length))
+        return places
 
     def _enter(self, path: str, thing: Any) -> None:
         if type(thing) in (dict, collections.OrderedDict):  # most are the empty ones for the hooks of modules
@@ -201,9 +220,8 @@ class Snapshot:
             self._enter_function(path, thing)
         elif isinstance(thing, (types.MethodType, functools.partial, property, staticmethod, classmethod)):
             self._enter_wrapper(path, thing)
-        elif isinstance(thing, Scheduler):  # its steps stay in Python, and a `Moment` has its attributes
-            parts = (name for name, part in vars(thing).items() if name == "optimizer" or _has_schedulers(part))
-            self._hold(thing, path, vars(thing), ((f"{path}.{name}", name, None) for name in parts))
+        elif isinstance(thing, Scheduler):
+            self._enter_scheduler(path, thing)
         elif isinstance(thing, type):
             for base in (base for base in thing.__mro__ if not is_of_library(base)):
                 names = (name for name in vars(base) if name == "__call__" or not name.startswith("__"))
@@ -223,6 +241,16 @@ class Snapshot:
         if tensor.is_leaf and (tensor.requires_grad or tensor.grad is not None):
             self.optimizer_paths.add(f"{path}.grad")
             self._hold(tensor, "", _Attributes(tensor), [(f"{path}.grad", "grad", None)])
+
+    def _enter_scheduler(self, path: str, scheduler: Any) -> None:
+        """Its steps stay in Python, and a `Moment` has its attributes. So only the numbers that a step may read count."""
+        attributes, last = vars(scheduler), _LastRates(scheduler)
+        parts = (name for name, part in attributes.items() if name == "optimizer" or _has_schedulers(part))
+        self._hold(scheduler, path, attributes, ((f"{path}.{name}", name, None) for name in parts))
+        numbers = ((f"{path}.{name}", name, name) for name, x in attributes.items() if numbers_in(x))
+        rates = ((f"{path}.get_last_lr()[{i}]", i, _private.LAST_RATES) for i, x in last.rates.items() if numbers_in(x))
+        places = *self._hold(scheduler, path, attributes, numbers), *self._hold(scheduler, path, last, rates)
+        self.scheduler_paths.update(place.path for place in places)
 
     def _enter_container(self, path: str, container: Any) -> None:
         members: Iterable[tuple[str, Any, None]] = ()

@@ -105,7 +105,7 @@ class Tracer:
         self.first_moment = Moment(Watch(self.snapshot, None, frozenset()), self.schedulers)
 
     def _lift_settings(self) -> None:
-        """Rates change often, so they are inputs from the start."""
+        """Rates and the numbers of schedulers change often, so they are inputs from the start."""
         groups = [group for optimizer in self.snapshot.all(torch.optim.Optimizer) for group in optimizer.param_groups]
         if self.subject.pooling:
             for group in groups:
@@ -114,7 +114,8 @@ class Tracer:
         cycled = {id(group): ("betas", "momentum") if "max_momentum" in group else () for group in groups}
         places = [place for place in self.snapshot.places.values() if id(place.container) in cycled]
         keys = "lr", POOLED_BATCHES
-        self.subject.lifted = frozenset(p.path for p in places if p.key in (*keys, *cycled[id(p.container)]))
+        rates = frozenset(p.path for p in places if p.key in (*keys, *cycled[id(p.container)]))
+        self.subject.lifted = rates | self.snapshot.scheduler_paths
         self.schedulers = schedulers_of(self.snapshot)
 
     @property
