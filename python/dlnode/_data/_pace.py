@@ -33,6 +33,7 @@ class Remedies(NamedTuple):
 
     for_reading: str
     for_scaling: str
+    for_other_work: str  # that Python does beside reading
 
 
 class Pace:
@@ -90,4 +91,5 @@ class Pace:
         rates = f"get {delivered:,.0f}, although Python reads {read:,.0f}"
         if feeder.has_been_full:
             return f"{rates}, since the feed waits for the disk. Pass dir= with a directory on a faster disk"
-        return f"{rates}. Python gets too little time for that, so speed up its callbacks, or free some CPU cores"
+        remedy = f"{self.remedies.for_other_work}, or free some CPU cores"
+        return f"{rates}. Python gets too little time for that, so {remedy}"

@@ -42,6 +42,7 @@ _NOT_FINITE = "is not finite"  # in the program's error for a gradient
 _REMEDIES = Remedies(
     "Read in parallel (num_workers= of a DataLoader), or cache what is not random",
     "scale them in the step",
+    "speed up the body of the loop",
 )
 
 

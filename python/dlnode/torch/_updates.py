@@ -11,8 +11,9 @@ from typing import Any
 import torch
 
 from dlnode._data._waits import Reminder
-from dlnode._refusals import require
+from dlnode._refusals import TranslationError, require
 from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._code import line_of
 from dlnode.torch._trace._steps import Step, Variable
 from dlnode.torch._trace._tracer import Taken, Tracer
 
@@ -88,9 +89,10 @@ class Updates:
         batches: list[Taken] = []
         try:
             for taken in self._taken():
-                remedy = "Remove the accumulation, or machines="
-                is_alike = not batches or taken.trace.writes.keys() == batches[0].trace.writes.keys()
-                require(is_alike, f"machines=: the batches of an update make the step change other tensors. {remedy}")
+                if batches and taken.trace.writes.keys() != batches[0].trace.writes.keys():
+                    cause = "machines= needs a step that changes the same tensors for each batch"
+                    line = line_of("", [], self.tracer.subject.step)
+                    raise TranslationError(f"{line}: {cause}. Remove the accumulation, or machines=")
                 batches.append(taken)
                 self.count += 1
                 if not pooling or len(batches) == pooling.batches:

@@ -32,6 +32,7 @@ REMEDIES = Remedies(
     "Read in parallel (workers= of a PyDataset, num_parallel_calls= of map), cache what is not random, "
     "or augment with layers such as RandomFlip",
     "scale them with a Rescaling layer",
+    "speed up its callbacks",
 )
 
 

@@ -243,7 +243,7 @@ class Snapshot:
             self._hold(tensor, "", _Attributes(tensor), [(f"{path}.grad", "grad", None)])
 
     def _enter_scheduler(self, path: str, scheduler: Any) -> None:
-        """Its steps stay in Python, and a `Moment` has its attributes. So only the numbers that a step may read count."""
+        """Its steps stay in Python, and a `Moment` has its attributes. So only its numbers are places."""
         attributes, last = vars(scheduler), _LastRates(scheduler)
         parts = (name for name, part in attributes.items() if name == "optimizer" or _has_schedulers(part))
         self._hold(scheduler, path, attributes, ((f"{path}.{name}", name, None) for name in parts))

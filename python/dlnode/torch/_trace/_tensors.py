@@ -26,7 +26,10 @@ Key = tuple[Any, ...]
 HALVES = torch.float16, torch.bfloat16
 
 DYNAMIC_SHAPE = "the shape of a result depends on the data, as for x[mask]. Multiply by the mask, or use torch.where"
-NEEDS_VALUE = "the step needs the value of a tensor in Python, as `if loss > 1` does. Return it, or use torch.where"
+NEEDS_VALUE = (
+    "the step needs the value of a tensor in Python, as `if loss > 1` or a log message does. "
+    "Return the tensor to the loop, or use torch.where"
+)
 
 
 def dtype_of(tensor: Tensor) -> str:
