@@ -21,6 +21,8 @@ WITHOUT_OVERRIDES = torch._C._disabled_torch_function_impl  # as the __torch_fun
 
 MODULE_MEMBERS = "_parameters", "_buffers", "_modules"  # the dictionaries whose items a module shows as attributes
 LAST_RATES = "_last_lr"  # the list that get_last_lr of a scheduler returns
+SCHEDULER_COUNTERS = "last_epoch", "_step_count"
+HAS_STEPPED = "_opt_called"  # an attribute of an optimizer
 
 
 def ignoring_subclasses() -> Any:
@@ -121,8 +123,7 @@ def _stated_causality(_: Any, mask: Any, is_causal: bool | None = None, size: in
 def mark_as_stepped(optimizers: list[Any]) -> None:
     """A scheduler warns if it steps before its optimizer has."""
     for optimizer in optimizers:
-        if not getattr(optimizer, "_opt_called", False):
-            optimizer._opt_called = True
+        setattr(optimizer, HAS_STEPPED, True)
 
 
 def disabled(thing: Any) -> contextlib.AbstractContextManager[None]:
@@ -156,9 +157,4 @@ def within_backward(mode: Any) -> contextlib.AbstractContextManager[None]:
 
 def assert_later(condition: Any, message: str) -> None:
     """Raise an error unless a scalar tensor is true, without giving its value to Python."""
-    torch._assert_async(condition, message)
-
-
-def require(condition: torch.Tensor, message: str) -> None:
-    """Raise an error unless a condition holds. It is an operator, so a trace keeps it."""
     torch._assert_async(condition, message)

@@ -105,6 +105,78 @@ def test_a_step_reads_the_numbers_of_its_scheduler(stepper: str) -> None:
     compare(program)
 
 
+def test_a_rate_that_is_an_integer_may_become_a_fraction() -> None:
+    def program(cluster: Any) -> Any:
+        own = trainer(lr=1)
+        scheduler = lr_scheduler.StepLR(own.optimizer, 5, gamma=0.25)
+        return list(cluster.train(lambda batch: (own.step(batch), scheduler.step())[0], batches(8))), own.state
+
+    compare(program)
+
+
+class Decay:
+    def __init__(self) -> None:
+        self.factor = 1.0
+
+    def __call__(self, _: int) -> float:
+        self.factor *= 0.9
+        return self.factor
+
+
+class Stages(lr_scheduler.LambdaLR):
+    """Its function has a state, and its seventh step changes more than the rate."""
+
+    def __init__(self, optimizer: Any) -> None:
+        self.decay, self.is_early = Decay(), True
+        super().__init__(optimizer, self.decay)
+
+    def get_lr(self) -> Any:
+        if self.last_epoch == 7:
+            self.is_early, self.optimizer.param_groups[0]["weight_decay"] = False, 0.5
+        return super().get_lr()
+
+
+def staged(cluster: Any, last: int = 11) -> Any:
+    own = trainer()
+    scheduler = Stages(own.optimizer)
+
+    def step(batch: Any) -> Any:
+        scheduler.step()
+        return own.step((batch[0] * (1 if scheduler.is_early else 2), batch[1]))
+
+    losses = list(itertools.islice(cluster.train(step, batches(12)), last + 1))
+    return losses, own.state, scheduler.decay.factor, scheduler.is_early
+
+
+@pytest.mark.parametrize("last", [4, 11])
+def test_all_that_a_scheduler_changes_is_followed(last: int) -> None:
+    compare(lambda cluster: staged(cluster, last))
+
+
+def test_with_machines_a_scheduler_may_change_only_numbers() -> None:
+    seed()
+    with pytest.raises(TranslationError, match="only numbers, and not scheduler.is_early"), Cluster(machines=2) as many:
+        staged(many)
+
+
+def test_a_step_reads_a_setting_of_a_dataset_through_its_loader() -> None:
+    def program(cluster: Any) -> Any:
+        own, samples = trainer(), torch.utils.data.TensorDataset(*batches(1, size=96)[0])
+        loader = torch.utils.data.DataLoader(torch.utils.data.Subset(samples, range(96)), batch_size=8)
+
+        def source() -> Any:
+            for index, batch in enumerate(loader):
+                samples.scale = np.float64(1 + index // 9)
+                yield batch
+
+        def step(batch: Any) -> Any:
+            return own.step((batch[0] * loader.dataset.dataset.scale, batch[1]))
+
+        return list(cluster.train(step, source())), own.state
+
+    compare(program)
+
+
 def test_numbers_of_python() -> None:
     """The step counts, sets its rate by a formula, and accumulates by the number of its batch."""
 

@@ -23,7 +23,8 @@ def _embedding_bag(ids: Tensor, table: Tensor, offsets: Any = None, **options: A
     if ids.ndim == 2:
         offsets = torch.arange(0, ids.numel(), ids.shape[1])
     elif options["include_last_offset"]:  # PyTorch leaves later IDs out of its result, but not out of its gradient
-        _private.require(offsets[-1] == len(ids), "the last offset of embedding_bag must be the number of its IDs")
+        message = "the last offset of embedding_bag must be the number of its IDs"
+        _private.assert_later(offsets[-1] == len(ids), message)
         offsets = offsets[:-1]
     ids, count = ids.flatten(), len(offsets)
     bags = torch.searchsorted(offsets.long(), torch.arange(len(ids)), right=True) - 1

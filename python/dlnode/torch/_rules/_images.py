@@ -22,7 +22,6 @@ from dlnode.torch._rules._table import RULES, rule
 Shape = tuple[int, ...]
 
 
-
 def kernel_order(rank: int) -> list[int]:
     """Return the transpose from PyTorch's order of a kernel to the one that the products read."""
     return [*range(2, rank), 1, 0]

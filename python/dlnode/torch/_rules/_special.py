@@ -29,8 +29,15 @@ def _log(x: Array) -> Array:
     return apply("log", x)
 
 
-_wide("log2")(lambda x: _log(x) / math.log(2))  # in float32, the quotient would miss some integers
-_wide("log10")(lambda x: _log(x) / math.log(10))
+def _logarithm(x: Array, base: float) -> Array:
+    """That of a power of the base is an integer, which the quotient may miss by its rounding errors."""
+    quotient = _log(x) / math.log(base)
+    nearest = apply("floor", quotient + 0.5)
+    return where(apply("abs", quotient - nearest) <= 2**-51 * apply("abs", nearest), nearest, quotient)
+
+
+_wide("log2")(lambda x: _logarithm(x, 2))
+_wide("log10")(lambda x: _logarithm(x, 10))
 
 
 def _total(terms: Sequence[Array]) -> Array:

@@ -132,6 +132,14 @@ class Observer:
     def observing(self) -> contextlib.AbstractContextManager[None]:
         return profiling(self._see)
 
+    def allowing_effects(self) -> contextlib.AbstractContextManager[None]:
+        """Observe code that Python runs again for each batch."""
+        return profiling(self._see_code)
+
+    def _see_code(self, frame: types.FrameType, event: str, _: Any) -> None:
+        if event == "call":
+            self.codes.add(frame.f_code)
+
     def _see(self, frame: types.FrameType, event: str, called: Any) -> None:
         if event == "call":
             self.codes.add(frame.f_code)

@@ -38,7 +38,7 @@ _SEQUENCES = list, collections.deque
 _INDEXED = tuple, *_SEQUENCES
 _USUAL_LEAVES = {bool, int, float, str, type(None)}
 _GENERATORS = random.Random, np.random.Generator, np.random.RandomState
-_CLOSED = torch.utils.data.DataLoader, logging.Logger, io.IOBase, types.ModuleType
+_CLOSED = logging.Logger, io.IOBase, types.ModuleType
 _ABSENT: Any = object()
 
 
@@ -136,7 +136,7 @@ class Snapshot:
         self.tensors: dict[str, torch.Tensor] = {}  # each under its first path
         self.first_paths: dict[Key, str] = {}  # of the dense ones, by their elements, which several may share
         self.optimizer_paths: set[str] = set()  # of the gradients and the states of optimizers
-        self.scheduler_paths: set[str] = set()  # of the numbers of schedulers
+        self.scheduled_paths: set[str] = set()  # of the counters and the last rates of schedulers
         self.objects: dict[int, tuple[str, Any]] = {}  # each with its first path, by id
         self.progress: dict[str, Any] = {}  # of what changes without an assignment, such as a random generator
         self._holders: dict[int, list[Holder]] = collections.defaultdict(list)  # by the id of their owner
@@ -227,9 +227,8 @@ class Snapshot:
                 names = (name for name in vars(base) if name == "__call__" or not name.startswith("__"))
                 members = ((f"{base.__name__}.{name}", name, None if name == "__call__" else name) for name in names)
                 self._hold(thing, base.__name__, _Attributes(base), members)
-        elif isinstance(thing, torch.utils.data.Dataset):  # only its settings, and not its data
-            settings = (name for name, value in getattr(thing, "__dict__", {}).items() if type(value) in _USUAL_LEAVES)
-            self._hold(thing, path, _Attributes(thing), ((f"{path}.{name}", name, name) for name in settings))
+        elif isinstance(thing, (torch.utils.data.Dataset, torch.utils.data.DataLoader)):
+            self._enter_dataset(path, thing)
         elif not isinstance(thing, _CLOSED) and not type(thing).__module__.startswith("dlnode."):
             self._enter_object(path, thing)
 
@@ -243,14 +242,18 @@ class Snapshot:
             self._hold(tensor, "", _Attributes(tensor), [(f"{path}.grad", "grad", None)])
 
     def _enter_scheduler(self, path: str, scheduler: Any) -> None:
-        """Its steps stay in Python, and a `Moment` has its attributes. So only its numbers are places."""
         attributes, last = vars(scheduler), _LastRates(scheduler)
-        parts = (name for name, part in attributes.items() if name == "optimizer" or _has_schedulers(part))
-        self._hold(scheduler, path, attributes, ((f"{path}.{name}", name, None) for name in parts))
-        numbers = ((f"{path}.{name}", name, name) for name, x in attributes.items() if numbers_in(x))
+        self._enter_class(scheduler)
+        members = ((f"{path}.{name}", name, name) for name in attributes if name != _private.LAST_RATES)
+        counters = [p for p in self._hold(scheduler, path, attributes, members) if p.key in _private.SCHEDULER_COUNTERS]
         rates = ((f"{path}.get_last_lr()[{i}]", i, _private.LAST_RATES) for i, x in last.rates.items() if numbers_in(x))
-        places = *self._hold(scheduler, path, attributes, numbers), *self._hold(scheduler, path, last, rates)
-        self.scheduler_paths.update(place.path for place in places)
+        self.scheduled_paths.update(place.path for place in (*counters, *self._hold(scheduler, path, last, rates)))
+
+    def _enter_dataset(self, path: str, source: Any) -> None:
+        """Hold only the settings of a dataset and the way to other datasets, and not its data."""
+        attributes = getattr(source, "__dict__", {})
+        names = (name for name, x in attributes.items() if is_leaf(x) or isinstance(x, torch.utils.data.Dataset))
+        self._hold(source, path, attributes, ((f"{path}.{name}", name, name) for name in names))
 
     def _enter_container(self, path: str, container: Any) -> None:
         members: Iterable[tuple[str, Any, None]] = ()
@@ -305,12 +308,16 @@ class Snapshot:
                 self._link(wrapper, part)
                 self._pending.append(("self" if name == "__self__" and path == "step" else path, part))
 
-    def _enter_object(self, path: str, thing: Any) -> None:
-        if isinstance(thing, Iterator):
-            self.progress[path] = _position(thing)
+    def _enter_class(self, thing: Any) -> None:
         if not is_of_library(type(thing)):
             self._link(thing, type(thing))
             self._pending.append((type(thing).__name__, type(thing)))
+
+    def _enter_object(self, path: str, thing: Any) -> None:
+        if isinstance(thing, Iterator):
+            self.progress[path] = _position(thing)
+        self._enter_class(thing)
+        if not is_of_library(type(thing)):
             slots = ((f"{path}.{name}", name, name) for name in _slots(type(thing)))
             self._hold(thing, path, _Attributes(thing), slots)
         attributes = getattr(thing, "__dict__", None)
@@ -328,10 +335,6 @@ class Snapshot:
 def _slots(kind: type) -> list[str]:
     members = (member for base in kind.__mro__ if "__slots__" in vars(base) for member in vars(base).values())
     return [member.__name__ for member in members if isinstance(member, types.MemberDescriptorType)]
-
-
-def _has_schedulers(thing: Any) -> bool:
-    return any(isinstance(part, Scheduler) for part in (thing if isinstance(thing, (list, tuple)) else [thing]))
 
 
 def _position(iterator: Any) -> Any:

@@ -23,7 +23,7 @@ from dlnode.torch._nests import map_leaves
 from dlnode.torch._rules._table import BATCH, NUMBER, POOLED, RANDOM, VARIABLE
 from dlnode.torch._trace import _functions, _numbers
 from dlnode.torch._trace._batches import Batch, Opaque, selects_trace
-from dlnode.torch._trace._code import Observer, Place, line_of, profiling
+from dlnode.torch._trace._code import Observer, Place, line_of
 from dlnode.torch._trace._numbers import Number, is_plain
 from dlnode.torch._trace._optimizers import Optimizers
 from dlnode.torch._trace._reach import Scheduler, Snapshot, numbers_in
@@ -210,7 +210,7 @@ class Recording:
             step(*args, **named)
             return
         arguments, phase = (*args, *named.values()), self.phases[-1]
-        with self.recorder.paused(), profiling(None):
+        with self.recorder.paused(), self.observer.allowing_effects():
             phase.scheduler, phase.arguments = scheduler, self._symbolic(arguments)
             if any(isinstance(x, Value) and self.graph.sources[x] & ~NUMBER for x in phase.arguments):
                 remedy = "Step it between two calls of train"

@@ -98,6 +98,7 @@ class Tracer:
         self._latest: tuple[Any, Trace] | None = None  # the form and the trace of the last batch
         self._counters: dict[Variable, Any] = {}  # the scalar variables whose values Python knows
         self._next_counters: dict[Variable, Any] = {}  # after the running update, with None for an unknown value
+        self._unforeseen: list[str] = []  # the paths of constants that schedulers have changed in the last replay
         self._row = 0  # of the next batch within its update
 
         self.snapshot = self._update_start = self.subject.snapshot()
@@ -105,7 +106,7 @@ class Tracer:
         self.first_moment = Moment(Watch(self.snapshot, None, frozenset()), self.schedulers)
 
     def _lift_settings(self) -> None:
-        """Rates and the numbers of schedulers change often, so they are inputs from the start."""
+        """Rates and the counters of schedulers change often, so they are inputs from the start."""
         groups = [group for optimizer in self.snapshot.all(torch.optim.Optimizer) for group in optimizer.param_groups]
         if self.subject.pooling:
             for group in groups:
@@ -115,7 +116,7 @@ class Tracer:
         places = [place for place in self.snapshot.places.values() if id(place.container) in cycled]
         keys = "lr", POOLED_BATCHES
         rates = frozenset(p.path for p in places if p.key in (*keys, *cycled[id(p.container)]))
-        self.subject.lifted = rates | self.snapshot.scheduler_paths
+        self.subject.lifted = rates | self.snapshot.scheduled_paths
         self.schedulers = schedulers_of(self.snapshot)
 
     @property
@@ -210,27 +211,46 @@ class Tracer:
         """Do in Python what a trace does, and return its numbers. If a guard fails, nothing has changed."""
         known: _scalars.Known = {x: self._counters[v] for v, x in trace.reads.items() if v in self._counters}
         _give(known, trace.batch_numbers, batch.numbers)
-        start = self.moment() if len(trace.phases) > 1 else None
+        start, self._unforeseen = self.moment() if len(trace.phases) > 1 else None, []
         for phase in trace.phases:
-            for path, values in phase.inputs.items():
-                _give(known, values, numbers_in(self.snapshot.places[path].get()))
-            _scalars.evaluate(trace.scalar_ops, known)
-            failed = [guard for guard in phase.guards if known.get(guard.value) != guard.expected]
-            if failed and not is_new:
-                remedy = "Use it only in arithmetic, or let the batch bring the result"
-                self._cause = f"{failed[0].place}: the step needs the value of a number that keeps changing. {remedy}"
+            if not self._evaluate(trace, phase, known, is_new):
                 if start:
-                    start.restore(self.watch)
+                    start.restore(None if self._unforeseen else self.watch)
                 return None
             if phase.scheduler:
                 self._apply(phase, known)
-                _private.mark_as_stepped(trace.optimizers)
-                phase.scheduler.step(*_resolved(phase.arguments, known))
+                self._step_scheduler(trace, phase, known)
         if is_new or self._watch(trace.after).signature != self.watch.signature:
             self._move_to(trace.after)
         self._apply(trace.phases[-1], known)
         self._count(trace, known)
         return [float(known[value]) for value in trace.numbers]
+
+    def _evaluate(self, trace: Trace, phase: Phase, known: _scalars.Known, is_new: bool) -> bool:
+        """Compute the numbers of a phase, and report whether the trace holds for them."""
+        if self._unforeseen and not is_new:
+            return False
+        for path, values in phase.inputs.items():
+            numbers = numbers_in(self.snapshot.places[path].get())
+            if not _fit(values, numbers):
+                self._cause = f"{path} keeps changing its type. Let it always be a float"
+                require(not is_new, self._cause)
+                return False
+            _give(known, values, numbers)
+        _scalars.evaluate(trace.scalar_ops, known)
+        failed = [guard for guard in phase.guards if known.get(guard.value) != guard.expected]
+        if failed and not is_new:
+            remedy = "Use it only in arithmetic, or let the batch bring the result"
+            self._cause = f"{failed[0].place}: the step needs the value of a number that keeps changing. {remedy}"
+        return is_new or not failed
+
+    def _step_scheduler(self, trace: Trace, phase: Phase, known: _scalars.Known) -> None:
+        """A scheduler may change more than the lifted numbers. The rest of the trace then holds only if it is new."""
+        _private.mark_as_stepped(trace.optimizers)
+        phase.scheduler.step(*_resolved(phase.arguments, known))
+        if not self.watch.is_current():
+            _, changed, _ = self.changes(self.watch)
+            self._unforeseen = [path for path in changed if not path.endswith(_private.HAS_STEPPED)]
 
     def _apply(self, phase: Phase, known: _scalars.Known) -> None:
         for path, effect in phase.effects.items():
@@ -331,6 +351,9 @@ class Tracer:
 
         lifted, cached = self.subject.lifted, self._cached.pop(form, [])
         others = self._lift([*changed, *trace.phases[-1].effects], trace.before, trace.after)
+        if self.subject.pooling and (scheduled := [path for path in others if path in self._unforeseen]):
+            cause = f"with machines=, a scheduler may change only numbers, and not {scheduled[0]}"
+            raise TranslationError(f"{recording.line_of(scheduled[0])}: {cause}")
         if others:
             cause = f"the step changes {others[0]} in Python, so each batch needs a trace of its own"
             self._cause = f"{recording.line_of(others[0])}: {cause}. Do that in the loop"
@@ -339,11 +362,17 @@ class Tracer:
             self._cause = f"{recording.line_of('')}: the step does something else in each call. {remedy}"
         if lifted != self.subject.lifted:
             cached = []
-        elif trace.structure in experience.trusted and not recording.obstacle:
+        elif trace.structure in experience.trusted and not recording.obstacle and not self._unforeseen:
             cached.append((trace, trace.before))
         self._cached[form] = cached[-_MOST_TRACES:]
         if len(self._cached) > _MOST_TRACES:
             del self._cached[next(iter(self._cached))]
+
+
+def _fit(values: list[Value], numbers: list[Any]) -> bool:
+    """Report whether the inputs of a trace can hold some numbers. A rate of 1 may have become 0.5."""
+    are_held = (value.dtype == "float64" or isinstance(x, (int, np.integer)) for value, x in zip(values, numbers))
+    return len(values) == len(numbers) and all(are_held)
 
 
 def _give(known: _scalars.Known, values: list[Value], numbers: list[Any]) -> None:
