@@ -23,7 +23,7 @@ var fusingTargets = map[string]string{"GOARCH=arm64": ".go", "GOARCH=amd64 GOAMD
 // checked, so a new one is checked by default.
 var inexact = []string{
 	"allreduce/rpc", "checkpoint/mirror", "cluster", "internal/net", "internal/node", // timeouts and cost models
-	"cmd", "internal/launch", "observe", // progress displays and plots
+	"cmd", "internal/launch", "observe", "internal/observe", // progress displays and plots
 	"train", "tune/search", // they only call the engine, and report its progress
 	"internal/tests", "internal/testutil", // tests
 }
