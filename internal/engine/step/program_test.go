@@ -28,6 +28,7 @@ func openTraced(t *testing.T, tr testjobs.Traced) (*Task, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.Cleanup(func() { must(0, dataset.Close(data))(t) }) // Windows deletes no open file
 	lacking, err := NewTask(j, data, nil)
 	if err != nil {
 		return nil, err
