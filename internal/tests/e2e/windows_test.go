@@ -5,6 +5,7 @@ package e2e
 import (
 	"flag"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
@@ -23,7 +24,9 @@ func TestWindowsAndLinuxComputeOneModel(t *testing.T) {
 	needProgram(t)
 	f := newRun(t, wholeJob(t, "cnn", 60, 88, 5))
 	f.brake()
-	nodes := f.launchEach(rig.Node{}, rig.Node{Through: []string{*wine}, Program: *windowsExe})
+	secret := strings.Repeat("s3cret-one", 8) // each system has a local secret of its own
+	onWindows := rig.Node{Through: []string{*wine}, Program: *windowsExe, Secret: secret}
+	nodes := f.launchEach(rig.Node{Secret: secret}, onWindows)
 	linux, windows := nodes[0], nodes[1]
 	windows.awaitWorld(2)
 	windows.kill()
