@@ -83,6 +83,7 @@ type fedTrial struct {
 	program kerasProgram
 	options fitOptions
 	job     jobFile // that the program will write
+	standby bool    // nodes may go on standby, and the window begins after that decision
 }
 
 // fedRun is a fedTrial that has been set up.
@@ -115,7 +116,14 @@ func (b *bench) feed(ctx context.Context, t fedTrial) (w window, err error) {
 		}
 		m := r.meter()
 		err := r.await(ctx, func() (bool, error) {
-			w.full = spansOf(withPauses(r.timeline.spans()), step.Update, from)
+			all := withPauses(r.timeline.spans())
+			w.full = spansOf(all, step.Update, from)
+			if t.standby {
+				w.standbyAfter, w.full = b.decision(t.machines, all)
+				if len(w.full) == 0 {
+					return false, nil
+				}
+			}
 			return b.filled(t.model, w.full), m.beginAfter(&r.timeline, from)
 		})
 		if err == nil {
@@ -128,6 +136,9 @@ func (b *bench) feed(ctx context.Context, t fedTrial) (w window, err error) {
 		return w, err
 	}
 	w.step = perStep(w.full)
+	if t.standby {
+		return w, nil
+	}
 	return w, allTrained(t.model, w.full)
 }
 
@@ -144,14 +155,14 @@ func (r *fedRun) meter() *meter {
 // otherCores returns the number of the client's cores that Python leaves.
 func (r *fedRun) otherCores() float64 { return max(1, float64(r.cores)-r.client.pythonCores) }
 
-// withPauses adds the time of each pause to the update that follows it.
+// withPauses moves the time of each pause to the update that follows it.
 func withPauses(all []span) []span {
 	all = slices.Clone(all)
 	var paused time.Duration
 	for i, s := range all {
 		switch s.kind {
 		case step.Pause:
-			paused += s.took
+			all[i].took, paused = 0, paused+s.took
 		case step.Update:
 			all[i].took, paused = s.took+paused, 0
 		}
@@ -178,7 +189,7 @@ func (r *fedRun) start(ctx context.Context, env []string) (err error) {
 		if err != nil {
 			return err
 		}
-		options["hosts"], options["flags"] = h.addresses, []string{"--threads=1", "--no-standby"}
+		options["hosts"], options["flags"] = h.addresses, []string{"--threads=1", fmt.Sprint("--no-standby=", !r.standby)}
 		through, r.journals, env = r.moving.Exec(), h.journals, append(env, h.clientPath)
 	}
 	inPython, inDlnode, err := r.client.pinning()

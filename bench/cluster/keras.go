@@ -25,7 +25,8 @@ var Keras = harness.Command[Comparison]{
 		k.client.flags(flags)
 		flags.StringVar(&k.python, "python", "python3", "the `interpreter`, which has Keras or PyTorch")
 		flags.BoolVar(&k.exact, "exact", false, "the cluster has no machines= either")
-		flags.BoolFunc("together", "measure only the cluster", func(string) error { k.mode = "together"; return nil })
+		flags.BoolFunc("together", "measure only the cluster", k.setMode("together"))
+		flags.BoolFunc("standby", "let nodes go on standby, and measure the steps after that", k.setMode("standby"))
 		return k.compare
 	},
 }
@@ -38,6 +39,16 @@ type kerasComparer struct {
 	exact  bool
 
 	program kerasProgram
+}
+
+func (k *kerasComparer) setMode(mode string) func(string) error {
+	return func(string) error {
+		if k.mode != "window" && k.mode != mode {
+			return fmt.Errorf("it cannot be combined with -%s", k.mode)
+		}
+		k.mode = mode
+		return nil
+	}
 }
 
 func (k *kerasComparer) compare(ctx context.Context, env *harness.Env) (Comparison, error) {
@@ -110,7 +121,7 @@ func (k *kerasComparer) compareFed(ctx context.Context, one, many side) error {
 	k.note("%v.", k.client)
 
 	if k.hasBaseline() {
-		w, err := k.feed(ctx, fedTrial{k.oneModel().copies(1), k.client, k.program, fitOptions{}, one.job})
+		w, err := k.feed(ctx, fedTrial{k.oneModel().copies(1), k.client, k.program, fitOptions{}, one.job, false})
 		if err != nil {
 			return fmt.Errorf("one machine: %w", err)
 		}
@@ -118,11 +129,16 @@ func (k *kerasComparer) compareFed(ctx context.Context, one, many side) error {
 		k.result.Step.One = forSamples(w.step, oneJob, manyJob)
 	}
 
-	w, err := k.feed(ctx, fedTrial{k.model, k.client, k.program, k.planning(), many.job})
+	standby := k.mode == "standby"
+	w, err := k.feed(ctx, fedTrial{k.model, k.client, k.program, k.planning(), many.job, standby})
 	if err != nil {
 		return err
 	}
 	k.note("Cluster: %s. Busy: %s.", describe(w.full), w.busy)
 	k.result.Step.Cluster = w.step
+	if standby {
+		k.result.Choice = &Choice{w.full[len(w.full)-1].world, w.standbyAfter, w.step}
+		k.note("Cluster: %v.", k.result.Choice)
+	}
 	return nil
 }

@@ -68,6 +68,8 @@ type window struct {
 	short, full []span // updates: rounds as at the beginning of a run, and those that follow
 	evaluations []span
 	busy        string // as in timeline
+
+	standbyAfter time.Duration // as Choice.After
 }
 
 // windowPlan says which steps of a run are measured.
