@@ -83,7 +83,7 @@ type fedTrial struct {
 	program kerasProgram
 	options fitOptions
 	job     jobFile // that the program will write
-	standby bool    // nodes may go on standby, and the window begins after that decision
+	standby bool    // nodes may go on standby, and the times are those after that decision
 }
 
 // fedRun is a fedTrial that has been set up.
@@ -120,9 +120,6 @@ func (b *bench) feed(ctx context.Context, t fedTrial) (w window, err error) {
 			w.full = spansOf(all, step.Update, from)
 			if t.standby {
 				w.standbyAfter, w.full = b.decision(t.machines, all)
-				if len(w.full) == 0 {
-					return false, nil
-				}
 			}
 			return b.filled(t.model, w.full), m.beginAfter(&r.timeline, from)
 		})
