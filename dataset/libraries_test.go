@@ -5,26 +5,19 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"unicode"
 
-	"golang.org/x/text/cases"
-	"golang.org/x/text/unicode/norm"
-
+	"github.com/dlnode/dlnode/internal/data/column"
 	"github.com/dlnode/dlnode/internal/format/charset"
 )
 
 // These tests pin the tables that decoding takes from Go and x/text. If an update makes one fail, it may change the
 // samples of released runs.
 
-func TestTheUnicodeTablesAreThoseOfReleasedRuns(t *testing.T) {
+func TestACategoryKeepsTheCharactersThatUnicode15Lacks(t *testing.T) {
 	t.Parallel()
-	const want = "15.0.0"
-	for name, got := range map[string]string{
-		"unicode": unicode.Version, "norm": norm.Version, "cases": cases.UnicodeVersion,
-	} {
-		if got != want {
-			t.Errorf("package %s has Unicode %s instead of %s (build with Go 1.26)", name, got, want)
-		}
+	const newer = "\ua7cb\U0001ccd6" // a capital letter and an outlined A, of Unicode 16
+	if got := column.Fold("É" + newer); got != "é"+newer {
+		t.Errorf("the category is %+q, want %+q", got, "é"+newer)
 	}
 }
 

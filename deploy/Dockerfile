@@ -2,7 +2,7 @@
 # directory, and /tmp. Nothing else. 'make dist' makes the same image for amd64 and arm64 without Docker.
 #
 #	docker build -f deploy/Dockerfile --build-arg VERSION=$(scripts/version.sh) -t dlnode .
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

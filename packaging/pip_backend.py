@@ -8,7 +8,7 @@ from pathlib import Path
 
 def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: object = None) -> str:
     if not shutil.which("go"):
-        raise SystemExit("building dlnode needs Go 1.26 (https://go.dev/dl); or install the wheel of a release")
+        raise SystemExit("building dlnode needs Go 1.27 (https://go.dev/dl); or install the wheel of a release")
     with tempfile.TemporaryDirectory() as out:
         subprocess.run(["go", "run", ".", "-wheel", "-out", out], cwd=Path(__file__).parent, check=True)
         (wheel,) = Path(out).iterdir()

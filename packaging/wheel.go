@@ -22,17 +22,16 @@ var wheelTags = map[string]string{
 	"windows/arm64": "win_arm64",
 }
 
-// wheelMetadata has no upper bounds, so that pip can meet those of TensorFlow. From filelock 3.30, which needs Python 3.10,
-// a forked worker gives up the locks of its parent.
+// wheelMetadata has no upper bounds, so that pip can meet those of TensorFlow, which also has no build for Python 3.15.
+// From filelock 3.30, a forked worker gives up the locks of its parent.
 const wheelMetadata = `Metadata-Version: 2.4
 Name: dlnode
 Version: %s
 Summary: Fault-tolerant, data-parallel, reproducible deep learning on CPUs
 License-Expression: Apache-2.0
-Requires-Python: >=3.9
-Requires-Dist: filelock>=3.30.3; python_version >= "3.10"
-Requires-Dist: filelock>=3.19; python_version < "3.10"
-Requires-Dist: numpy>=1.24
+Requires-Python: >=3.14
+Requires-Dist: filelock>=3.30.3
+Requires-Dist: numpy>=2.3.2
 Requires-Dist: platformdirs>=3
 Requires-Dist: protobuf>=4.25
 Requires-Dist: safetensors>=0.6.2

@@ -29,7 +29,7 @@ jobs:
           fetch-depth: 0 # scripts/version.sh counts commits
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - name: Allow user namespaces, for the chaos test and Chromium's sandbox
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - if: matrix.stages != 'build test test-rest'
@@ -58,7 +58,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: make demo
       - run: make test
 
@@ -72,7 +72,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - run: scripts/system-tests.sh
       - run: go run ./cmd/dlnode demo
 
@@ -87,7 +87,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false # a release is compiled from source
       - run: make dist
       - uses: actions/upload-artifact@v6

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/data/tokenizer"
 	"github.com/dlnode/dlnode/internal/format/field"
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // DefaultFilters are the characters that Keras replaces by spaces.
@@ -124,7 +125,7 @@ func replaceAny(s, chars, by string) string {
 // becomes a separate mark, and a capital sigma at the end of a word becomes ς (Unicode's
 // SpecialCasing, Final_Sigma).
 func lower(s string) string {
-	low := strings.ToLower(s)
+	low := unicode15.Lower(s)
 	if !strings.ContainsAny(s, "İΣ") {
 		return low
 	}
@@ -136,7 +137,7 @@ func lower(s string) string {
 		case r == 'Σ' && finalSigma(s[:i], s[i+len("Σ"):]):
 			b.WriteRune('ς')
 		default:
-			b.WriteRune(unicode.ToLower(r))
+			b.WriteRune(unicode15.LowerRune(r))
 		}
 	}
 	return b.String()
@@ -150,13 +151,14 @@ func finalSigma(before, after string) bool {
 }
 
 func cased(r rune) bool {
-	return unicode.IsUpper(r) || unicode.IsLower(r) || unicode.IsTitle(r) ||
-		unicode.Is(unicode.Other_Lowercase, r) || unicode.Is(unicode.Other_Uppercase, r)
+	const wasLower = 'ʕ' // until Unicode 17
+	return r == wasLower ||
+		unicode15.In(r, unicode.Upper, unicode.Lower, unicode.Title, unicode.Other_Lowercase, unicode.Other_Uppercase)
 }
 
 // ignorable is Unicode's Case_Ignorable.
 func ignorable(r rune) bool {
-	return unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf, unicode.Lm, unicode.Sk) ||
+	return unicode15.In(r, unicode.Mn, unicode.Me, unicode.Cf, unicode.Lm, unicode.Sk) ||
 		strings.ContainsRune("'.:·‘’․‧︓﹒﹕＇．：", r)
 }
 

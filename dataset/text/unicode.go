@@ -5,7 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // NFC is the value of Options.Unicode for normalized texts.
@@ -27,14 +27,14 @@ func normalizeForm(s string) string {
 		var b strings.Builder
 		for _, r := range s {
 			if isForm(r) {
-				b.WriteString(norm.NFKC.String(string(r)))
+				b.WriteString(unicode15.NFKC(string(r)))
 			} else {
 				b.WriteRune(r)
 			}
 		}
 		s = b.String()
 	}
-	return norm.NFC.String(s)
+	return unicode15.NFC(s)
 }
 
 // isForm reports whether a character is a presentation form of one or more ordinary characters.
@@ -73,7 +73,7 @@ func fold(r rune) rune {
 	switch {
 	case unicode.IsSpace(r):
 		return ' '
-	case unicode.In(r, unicode.Cf, unicode.Variation_Selector): // soft hyphens, marks of direction and order
+	case unicode15.In(r, unicode.Cf, unicode.Variation_Selector): // soft hyphens, marks of direction and order
 		return -1
 	}
 	return r

@@ -9,13 +9,13 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // Fold returns the canonical form of a category. It ignores case, whitespace, Unicode normalization, a trailing period and the
 // trailing zeros of an integer (1 and 1.0).
 func Fold(name string) string {
-	folded := strings.ToLower(strings.Join(strings.FieldsFunc(norm.NFKC.String(name), isSpace), " "))
+	folded := unicode15.Lower(strings.Join(strings.FieldsFunc(unicode15.NFKC(name), isSpace), " "))
 	if whole, ok := strings.CutSuffix(folded, "."); ok && whole != "" { // some test sets end their labels with a period: <=50K.
 		return whole
 	}
@@ -75,7 +75,7 @@ func MergeNamesBy(fold func(string) string, names map[string]*Tally, truths bool
 		if truth != nil {
 			folded = truth(name)
 		} else if utf8.RuneCountInString(folded) == 1 && !allDigits(folded) {
-			folded = norm.NFKC.String(name)
+			folded = unicode15.NFKC(name)
 		}
 		groups[folded] = append(groups[folded], name)
 	}

@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // Mark is the decimal separator that a number's notation implies.
@@ -160,7 +160,7 @@ func parseFormatted(s string) (n Numeral, ok bool) {
 		if hasFootnote(s) {
 			return n, false
 		}
-		s = strings.Map(latinDigit, plainSigns.Replace(norm.NFKC.String(s)))
+		s = strings.Map(latinDigit, plainSigns.Replace(unicode15.NFKC(s)))
 	}
 	s = strings.TrimPrefix(strings.ToLower(s), "'") // spreadsheet prefix for a number stored as text
 	negative := false

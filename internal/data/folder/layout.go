@@ -6,13 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/unicode/norm"
-
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/data/archive"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/split"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // layout assigns folders to classes and splits. It recognizes these layouts:
@@ -53,7 +52,7 @@ func spelling(version int) func(string) string {
 	if numerics.DecomposedClasses.In(version) {
 		return func(name string) string { return name }
 	}
-	return norm.NFC.String
+	return unicode15.NFC
 }
 
 // dirTree returns the directory tree and the folder of each sample. spell is the result of spelling.

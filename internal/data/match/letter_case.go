@@ -6,9 +6,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
-
 	"github.com/dlnode/dlnode/internal/data/column"
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // IsCode reports whether the case of a name's letters is likely to have a meaning. It does in a genotype, and in two
@@ -33,6 +32,6 @@ func IsGenotype(name string) bool {
 
 // Letters returns the letters of a name, in their case.
 func Letters(name string) string {
-	isOther := func(r rune) bool { return !unicode.IsLetter(r) }
-	return strings.Join(strings.FieldsFunc(norm.NFKC.String(name), isOther), "")
+	isOther := func(r rune) bool { return !unicode15.In(r, unicode.Letter) }
+	return strings.Join(strings.FieldsFunc(unicode15.NFKC(name), isOther), "")
 }

@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // A MatchRule says when two records are duplicates. A model that is trained on a record has seen its duplicates.
@@ -64,7 +66,7 @@ func fold(text []byte) []byte {
 		case unicode.IsSpace(r):
 			at += n
 		default:
-			folded, at = utf8.AppendRune(folded, unicode.ToLower(unicode.ToUpper(r))), at+n
+			folded, at = utf8.AppendRune(folded, unicode15.FoldRune(r)), at+n
 		}
 	}
 	return folded

@@ -17,9 +17,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
-	"golang.org/x/text/unicode/norm"
 
 	"github.com/dlnode/dlnode/internal/data/column"
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // A Key is a 64-bit digest of a record, or of its inputs.
@@ -75,7 +75,7 @@ func (k Key) With(next Key) Key {
 // case.
 func AppendText(dst, text []byte) []byte {
 	if slices.ContainsFunc(text, func(c byte) bool { return c >= utf8.RuneSelf }) {
-		text = norm.NFC.Bytes(text)
+		text = []byte(unicode15.NFC(string(text)))
 	}
 	for _, c := range text {
 		switch {

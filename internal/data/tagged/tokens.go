@@ -10,6 +10,7 @@ import (
 
 	"github.com/dlnode/dlnode/dataset/text"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/format/unicode15"
 )
 
 // A Text is a text with its entities.
@@ -86,7 +87,7 @@ var unspaced = []*unicode.RangeTable{unicode.Han, unicode.Hiragana, unicode.Kata
 
 // joinsWord reports whether a character forms a word with others of its kind.
 func joinsWord(r rune) bool {
-	return unicode.In(r, unicode.Letter, unicode.Number) && (r < utf8.RuneSelf || !unicode.In(r, unspaced...))
+	return unicode15.In(r, unicode.Letter, unicode.Number) && (r < utf8.RuneSelf || !unicode.In(r, unspaced...))
 }
 
 // wordEnds returns where the words end in a field that begins at an offset. A word is a run of letters and digits, or any other character.
@@ -94,7 +95,7 @@ func joinsWord(r rune) bool {
 func wordEnds(field string, offset int) (ends []int) {
 	inRun := false
 	for i, r := range field {
-		if unicode.In(r, unicode.Mark, unicode.Cf) {
+		if unicode15.In(r, unicode.Mark, unicode.Cf) {
 			continue
 		}
 		joins := joinsWord(r)

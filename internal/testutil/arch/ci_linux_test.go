@@ -17,7 +17,7 @@ import (
 // fakeTools stand in for the programs that .ci/run calls. make fails for the targets in $FAIL, and prints $SAY.
 // For the target $BUSY, it uses a second of CPU time.
 var fakeTools = map[string]string{
-	"tools/go":      `echo go1.26.0`,
+	"tools/go":      `echo go1.27.0`,
 	"tools/sudo":    `shift; exec "$@"`,
 	"tools/apt-get": `echo "apt-get $*" >>"$CALLS"; [ "$FAIL" != apt-get ]`,
 	"tools/make": `echo "make $*" >>"$CALLS"; printf 'ok  \ta/package\n%s\n' "$SAY"

@@ -129,7 +129,7 @@ func Separate(x, y, z float32) float32 { return float32(x*y) + z }
 func Intended(x, y, z float64) float64 { return math.FMA(x, y, z) }
 `
 	dir := t.TempDir()
-	for name, content := range map[string]string{"go.mod": "module p\n\ngo 1.26\n", "p.go": program} {
+	for name, content := range map[string]string{"go.mod": "module p\n\ngo 1.27\n", "p.go": program} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}
