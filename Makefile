@@ -356,8 +356,8 @@ PYTEST_IN = PATH='$(CURDIR)/bin':"$$PATH" PYTHONPATH='$(CURDIR)/python' \
 	bin/.$(1)/bin/python -m pytest -q -p no:cacheprovider --disable-warnings
 PYTEST = $(call PYTEST_IN,keras)
 
-# The oldest and the newest supported Keras, as in python/dlnode/keras/_versions.py. Each hides that of the environment.
-KERAS_ENDS = 3.10.0 3.16.0
+# The oldest supported Keras, as in python/dlnode/keras/_versions.py. It hides the newest, which the environment has.
+KERAS_ENDS = 3.10.0
 
 bin/.keras/keras-%: bin/.keras/installed
 	bin/.keras/bin/pip install --quiet --disable-pip-version-check --no-compile --no-deps --upgrade --target $@ keras==$*

@@ -11,8 +11,6 @@ what to hold out. scikit-learn trains on all of it.
 The datasets were chosen before any model was trained. The defaults of dlnode and C were chosen on others: HWU64, ATIS, SST-2, TweetEval's
 irony, ants and bees, and flowers that are not in the test set.
 """
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import functools

@@ -13,7 +13,8 @@ import runpy
 import statistics
 import sys
 import time
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 import onnxruntime
 import pyarrow.csv

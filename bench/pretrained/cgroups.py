@@ -1,6 +1,4 @@
 """Limits the memory of a command."""
-from __future__ import annotations
-
 import contextlib
 import pathlib
 import re

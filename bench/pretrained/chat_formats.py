@@ -13,8 +13,6 @@ ml-explore/mlx-examples, microsoft-foundry/fine-tuning, openai/grade-school-math
 
 The exit code is 1 if anything differs.
 """
-from __future__ import annotations
-
 import argparse
 import csv
 import datetime

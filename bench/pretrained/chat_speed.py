@@ -34,7 +34,7 @@ BATCH = 8
 IGNORED = -100  # the label of a token outside the answer
 
 Chat = tuple[torch.Tensor, torch.Tensor]  # tokens and labels
-Steps = Generator[None, None, None]  # yields after the warm-up, and then after each step
+Steps = Generator[None]  # yields after the warm-up, and then after each step
 
 
 def dlnode_steps(program: pathlib.Path, model: str, args: argparse.Namespace, gigabytes: float | None = None) -> Steps:

@@ -7,8 +7,6 @@ with an empty cache, and reads the CPU time that the process had used at its fir
 Llama of dlnode's tests, and the images have 16 x 16 pixels, so that reading the data is most of the work. The exit code
 is 1 if ten times the data take more than 12 times as long. It needs Linux, and root for the memory limit.
 """
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import datetime

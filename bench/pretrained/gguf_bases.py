@@ -6,8 +6,6 @@
 llama-server must be in PATH. The gradients need a Llama or a Granite. The exit code is 1 if anything differs.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -6,8 +6,6 @@ The programs take turns, and the table has medians in tokens per second, without
 last. The other rows are the difference between a long and a short request. The answers must be longer than --tokens. Ollama listens on a
 free loopback port, and keeps its models in a temporary directory.
 """
-from __future__ import annotations
-
 import argparse
 import contextlib
 import functools

@@ -11,8 +11,6 @@ llama-server and ollama must be in PATH. With conda, give each its own environme
 listen on free loopback ports, and Ollama keeps its models in the working directory. The exit code is 1 if a reader differs.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import json

@@ -7,8 +7,6 @@
 The exit code is 1 if a reader differs.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -12,8 +12,6 @@ The models are random, and have the first tokens of a published vocabulary. llam
 server differs.
 """
 
-from __future__ import annotations
-
 import argparse
 import collections
 import contextlib

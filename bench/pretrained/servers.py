@@ -1,7 +1,5 @@
 """Runs llama-server or Ollama on a loopback port, and sends it requests."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

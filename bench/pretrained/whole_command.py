@@ -6,8 +6,6 @@ NL2BASH is a directory with train.csv and test.csv, whose columns are query and 
 trained for one epoch with the defaults of DLNODE. The command gets an empty cache, as on a first run. Its output is printed to standard
 error with the seconds since its start. The phases come from the run's journal. --limit needs Linux and root.
 """
-from __future__ import annotations
-
 import argparse
 import csv
 import dataclasses

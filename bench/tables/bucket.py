@@ -26,7 +26,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Optional
+from typing import Any
 
 import clicks
 import duckdb
@@ -103,7 +103,7 @@ class Relay:
 class Node:
     """A process of dlnode with its own cache and run directory."""
 
-    def __init__(self, command: Sequence[str], home: pathlib.Path, relay: Optional[Relay]) -> None:
+    def __init__(self, command: Sequence[str], home: pathlib.Path, relay: Relay | None) -> None:
         home.mkdir(parents=True, exist_ok=True)
         self.home, self.relay = home, relay
         self.latest: dict[str, Any] = {}  # line of each kind

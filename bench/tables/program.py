@@ -6,9 +6,8 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
-from typing import Union
 
-Argument = Union[str, pathlib.Path]
+type Argument = str | pathlib.Path
 
 
 def run(command: Sequence[Argument], work: pathlib.Path) -> tuple[str, float]:

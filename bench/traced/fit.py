@@ -7,8 +7,6 @@ to that of the fifth, since dlnode's nodes may be ahead of the first callback. T
 that trains: Python for Keras, and the node for dlnode.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import re

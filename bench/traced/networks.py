@@ -3,8 +3,6 @@
 Each function of NETWORKS returns a compiled model, and x and y of one batch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

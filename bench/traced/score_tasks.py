@@ -4,8 +4,6 @@ The first four are about as light as a step can be if eight machines on 1 Gbit/s
 fixed number of batches, so that the validations are frequent enough to tell when a score was reached.
 """
 
-from __future__ import annotations
-
 import csv
 import gzip
 import tarfile

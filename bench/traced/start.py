@@ -6,8 +6,6 @@ KERAS_BACKEND selects the backend. The time runs from the call to the beginning 
 peak in a fit of one batch, less the data.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import resource

@@ -15,8 +15,6 @@ far as it still gets there. If it never does, the target is its own best loss.
 batches to the target, and converts them to times if that file exists.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

@@ -9,8 +9,6 @@ writes these files to DIRECTORY/NETWORK-BACKEND:
     batch.safetensors   the tensors of one batch, named "batch/0", "batch/1", ... in the order of the step's inputs
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

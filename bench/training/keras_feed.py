@@ -8,8 +8,6 @@
 MODULE is keras or dlnode.keras, and KERAS_BACKEND selects the backend.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import itertools

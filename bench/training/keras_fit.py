@@ -9,8 +9,6 @@ The first round tries each backend, and stops one that is far behind. In each ro
 then take turns, with the same backend. The ratios are those of these pairs.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import os

@@ -5,8 +5,6 @@
 NET is as in keras_program.py. The job is DIRECTORY/job.yaml, with absolute paths of its data and its initial weights.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -6,8 +6,6 @@ NET is mlp, or a network of keras_fit.py. The times are those of the epochs afte
 With --kill, one process is killed after the first epoch, and each side says how it has ended.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import os

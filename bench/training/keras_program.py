@@ -6,8 +6,6 @@ NET is resnet50 (on 160 x 160), unet_dice or vit of ../traced/networks.py, or a 
 stored, unless --feed is given: a generator yields pixels that it has scaled, and tf.data also augments them.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import itertools

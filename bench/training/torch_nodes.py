@@ -6,8 +6,6 @@ Each process takes a batch of 32 in an update. The time is the mean of the updat
 With --kill, one process is killed after the warm-up, and each side says how it has ended.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import itertools

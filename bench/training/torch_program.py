@@ -5,8 +5,6 @@
 The batches are ready, so no loader bounds the loop. Their pixels are bytes that were normalized to float32.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import itertools

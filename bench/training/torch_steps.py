@@ -7,8 +7,6 @@ the mean time between two results of a call, without the first and the last. The
 its steps.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import itertools

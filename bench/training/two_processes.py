@@ -1,7 +1,5 @@
 """What the benchmarks of two local processes share. It needs Linux."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

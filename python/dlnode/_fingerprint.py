@@ -1,7 +1,5 @@
 """Describes an object of the user's, such as a dataset or a callback, by hashes that another process can compare."""
 
-from __future__ import annotations
-
 import argparse
 import collections
 import contextlib

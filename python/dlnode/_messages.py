@@ -1,7 +1,5 @@
 """Tells the user something, as a line on standard error."""
 
-from __future__ import annotations
-
 import sys
 
 

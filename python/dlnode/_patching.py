@@ -1,7 +1,5 @@
 """Changes Python and a framework while a step is traced."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import gc

@@ -1,7 +1,5 @@
 """Collects the parts of a fit that have no translation, so that one error names them all."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import traceback

@@ -4,8 +4,6 @@ It follows attributes, containers, closures, the locals of a generator, and the 
 that the user's code names. It calls none of that code, and imports no framework.
 """
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """Runs captured programs with the plain interpreter, and compares them with Keras. It needs the go command."""
 
-from __future__ import annotations
-
 import atexit
 import functools
 import json

@@ -1,7 +1,5 @@
 """Captured steps compute what Keras computes. These tests run with JAX and with TensorFlow."""
 
-from __future__ import annotations
-
 import ast
 import importlib
 import json

@@ -1,7 +1,5 @@
 """Captured steps with code that calls TensorFlow directly."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The check of traced steps, and what a step keeps of its backend's behavior: assertions, seeds and edge cases."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

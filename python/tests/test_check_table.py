@@ -1,7 +1,5 @@
 """The check of a translated model finds an error in each part of its steps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

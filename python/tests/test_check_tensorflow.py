@@ -1,7 +1,5 @@
 """What a traced step keeps of TensorFlow's kernels, although XLA would drop it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

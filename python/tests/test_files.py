@@ -1,7 +1,5 @@
 """The files of a directory of runs: locks, arrays, tensors and jobs. These tests need no framework."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Which stored run a call of `fit` resumes or repeats, and `dlnode.keras.load`."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import runpy
@@ -20,6 +18,7 @@ import tensorflow as tf
 from common import fit, flat, floats, hash_of, regression, stack
 from dlnode._fingerprint import Files, changeable_values, fingerprint, names_in
 from dlnode._run import _workspace
+from dlnode.keras._data._reader import Reader
 from dlnode.keras._runs._identity import _chosen_state
 from keras import callbacks, layers
 
@@ -92,6 +91,28 @@ def test_other_settings_resume_a_run_only_if_they_give_its_batches(tmp_path: Pat
         train(4, True, dir=tmp_path)
     assert train(3, False, dir=tmp_path) == train(3, False)
     assert count_runs(tmp_path) == 1
+
+
+@pytest.mark.parametrize(("factor", "runs"), [(1 + 2**-22, 1), (1.0001, 2)])
+def test_a_schedule_that_is_only_rounded_differently_resumes(factor: float, runs: int, tmp_path: Path) -> None:
+    def program(rate: float) -> Any:
+        optimizer = keras.optimizers.Adam(keras.optimizers.schedules.CosineDecay(rate, 900))
+        return *regression(optimizer), 1
+
+    interrupt(*program(0.01), dir=tmp_path)
+    fit(*program(0.01 * factor), epochs=9, dir=tmp_path)
+    assert count_runs(tmp_path) == runs
+
+
+def test_an_epoch_that_is_skipped_counts_for_the_order_of_later_ones() -> None:
+    def third_epoch(is_skipping: bool) -> list[float]:
+        reader = Reader(Batches(*regression()[1:]), None, shuffle=True, is_validation=False)
+        for _ in range(2):
+            _ = reader.skip_epoch() if is_skipping else list(reader.epoch())
+        keras.utils.set_random_seed(1)
+        return [float(x[0, 0]) for x, *_ in reader.epoch()]
+
+    assert third_epoch(is_skipping=True) == third_epoch(is_skipping=False)
 
 
 def test_an_output_directory_that_a_source_names_does_not_change_it(tmp_path: Path) -> None:

@@ -1,7 +1,5 @@
 """The reference of the checks computes what JAX computes with its compiler."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tasks of KerasHub, tiny and randomly initialized. `make keras-hub` installs that package, and runs these."""
 
-from __future__ import annotations
-
 import runpy
 import sys
 from pathlib import Path

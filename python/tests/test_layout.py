@@ -1,7 +1,5 @@
 """What all front ends share needs no framework, and each package can be read at a glance."""
 
-from __future__ import annotations
-
 import ast
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Programs whose call of `model.fit` is within a library, and models on which the attempt to translate fails."""
 
-from __future__ import annotations
-
 import inspect
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the plan for several machines chooses, and what fit says about their gain."""
 
-from __future__ import annotations
-
 import itertools
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """With machines=, each update pools the gradients of several of the program's own batches."""
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Callable, Iterator

@@ -15,6 +15,7 @@ import pytest
 from dlnode._run import _child
 from dlnode._run._child import ProgramError
 from dlnode._run._process import Placement, Training, query
+from processes import open_process
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the tests watch processes in the way of Linux")
 
@@ -95,12 +96,12 @@ def fake(directory, name, text):
 
 
 def assert_program_ends_with(python, pid):
-    handle = os.pidfd_open(pid)
+    handle = open_process(pid)
     try:
         python.kill()
         has_ended = select.select([handle], [], [], TIMEOUT)[0]
         if not has_ended:
-            signal.pidfd_send_signal(handle, signal.SIGKILL)
+            os.kill(pid, signal.SIGKILL)
         assert has_ended
     finally:
         os.close(handle)
@@ -116,8 +117,7 @@ def test_the_signals_of_the_terminal_are_left_to_python(tmp_path, nodes, name):
 
         def fit():
             training = Training(Path.cwd(), Placement(nodes={nodes}))
-            if sys.version_info >= (3, 11):  # also while the program loads
-                os.killpg(0, signal.{name})
+            os.killpg(0, signal.{name})  # while the program loads
             for kind, report in training.reports():
                 if kind == "epoch_state" and os.path.exists(report["dir"]):
                     os.killpg(0, signal.{name})

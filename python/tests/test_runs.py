@@ -14,6 +14,7 @@ import numpy as np
 import pytest
 from common import fit, flat, floats, hash_of, regression, stack
 from keras import callbacks, layers
+from processes import open_process
 
 
 def at_epoch(number, action):
@@ -179,7 +180,7 @@ def test_a_script_that_is_killed_in_its_second_fit(tmp_path):
     with subprocess.Popen([sys.executable, __file__, tmp_path / "runs"], stdout=subprocess.PIPE) as script:
         try:
             assert script.stdout.readline() == b"waiting\n"
-            processes = [os.pidfd_open(pid) for pid in descendants(script.pid)]
+            processes = [open_process(pid) for pid in descendants(script.pid)]
         finally:
             script.kill()
     assert len(processes) == 3, "the launcher and two nodes"

@@ -48,7 +48,7 @@ def orders(rows=200):
         "member": (generator.random(rows) < 0.5).tolist(),
         "time": [start + datetime.timedelta(hours=7 * i) for i in range(rows)],
         "day": [start.date() + datetime.timedelta(i % 50) for i in range(rows)],
-        "instant": [datetime.datetime.fromtimestamp(1.7e9 + 9000.5 * i, datetime.timezone.utc) for i in range(rows)],
+        "instant": [datetime.datetime.fromtimestamp(1.7e9 + 9000.5 * i, datetime.UTC) for i in range(rows)],
         "wait": [datetime.timedelta(seconds=i % 7) for i in range(rows)],
         "fee": [decimal.Decimal(i % 11) / 4 for i in range(rows)],
     }

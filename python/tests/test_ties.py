@@ -1,7 +1,5 @@
 """Where a function has no derivative, a fit has the gradient of the user's backend. `make keras` runs this with two."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import keras

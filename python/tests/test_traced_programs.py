@@ -1,7 +1,5 @@
 """Traced fits whose data is not just numbers of one shape: strings, large IDs, and sequences of several lengths."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Fits whose step is traced, because the table cannot translate their model."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a long fit does and says while it waits."""
 
-from __future__ import annotations
-
 import errno
 import io
 import itertools

@@ -1,7 +1,5 @@
 """Writes the blocks of a run's feed, within a bound on the disk. docs/reference/feed.md has the format."""
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import io

@@ -1,7 +1,5 @@
 """Encodes and verifies the batches in a block of the feed. docs/reference/feed.md has the format."""
 
-from __future__ import annotations
-
 import enum
 import functools
 import hashlib

@@ -4,8 +4,6 @@ It works one batch at a time, between the calls of the callbacks and on their th
 other code of the user, and Ctrl-C interrupts any of it.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import time

@@ -1,7 +1,5 @@
 """Keeps the programs that fed batches bring, so that a shape that recurs is not traced again."""
 
-from __future__ import annotations
-
 import collections
 from collections.abc import Callable, Hashable
 

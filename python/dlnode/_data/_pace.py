@@ -1,7 +1,5 @@
 """Says whether the feed is the bound of the nodes, and what would help."""
 
-from __future__ import annotations
-
 from collections.abc import Sized
 from typing import NamedTuple, Protocol
 

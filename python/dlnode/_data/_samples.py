@@ -4,8 +4,6 @@ The job has an input for each array, and the nodes hold its values as float32. S
 one shape, and if float32 holds them exactly. A feed has the arrays as they are, and its job stores only one example.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

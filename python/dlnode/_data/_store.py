@@ -1,7 +1,5 @@
 """Writes a source of data to a directory of .npy files, without holding it in memory."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import itertools

@@ -1,18 +1,14 @@
 """The two long waits of a feed, for disk space and for a source. Each says what it waits for."""
 
-from __future__ import annotations
-
 import errno
 import io
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from dlnode._messages import say
-
-T = TypeVar("T")
 
 _RETRY_SECONDS = 0.25
 _FIRST_REMINDER_SECONDS = 30.0  # of a source; the interval then doubles
@@ -29,7 +25,7 @@ class Disk:
         """Return a new file. Closing its attribute `raw` drops what it has not written yet."""
         return io.BufferedWriter(self.awaiting_space(lambda: _PatientFile(path, self), path))
 
-    def awaiting_space(self, action: Callable[[], T], path: Path) -> T:
+    def awaiting_space[T](self, action: Callable[[], T], path: Path) -> T:
         has_waited = False
         while True:
             try:
@@ -77,7 +73,7 @@ class Reminder:
         if self._thread.is_alive():
             self._thread.join()
 
-    def watching(self, name: str, items: Iterable[T]) -> Iterator[T]:
+    def watching[T](self, name: str, items: Iterable[T]) -> Iterator[T]:
         try:
             self._awaited = name, time.monotonic()
             for item in items:

@@ -1,7 +1,5 @@
 """Values with NumPy's operators and broadcasting, so that a formula can be written as such."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Union

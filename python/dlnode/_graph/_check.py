@@ -1,7 +1,5 @@
 """Decides whether a program has computed the same step as the framework from which it was traced."""
 
-from __future__ import annotations
-
 import functools
 import math
 import statistics

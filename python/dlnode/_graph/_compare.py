@@ -1,7 +1,5 @@
 """Compares the steps of two programs in the JSON form, and the results of two steps."""
 
-from __future__ import annotations
-
 import base64
 import math
 from typing import Any
@@ -22,16 +20,22 @@ def without_origins(function: Json) -> Json:
     return function | {"ops": ops}
 
 
-def constants(function: Json) -> set[tuple[str, str]]:
-    """Return the type and the data of each constant of a function and its bodies, apart from a scalar 0 or 1."""
-    found: set[tuple[str, str]] = set()
+def constants(function: Json) -> set[str]:
+    """Return the values of each constant of a function and its bodies, apart from a scalar 0 or 1.
+
+    A whole number counts without its type, since releases of Keras differ in that of the batch size.
+    """
+    found: set[str] = set()
     for op in function["ops"]:
         found.update(*map(constants, op.get("bodies", ())))
         if op["op"] == "constant":
             dtype, data = op["results"][0].partition("[")[0], op.get("data", "")
-            if np.frombuffer(base64.b64decode(data), dtype).tolist() not in ([], [0], [1]):
-                found.add((dtype, data))
-    return found
+            values = np.frombuffer(base64.b64decode(data), dtype)
+            if values.size == 1 and values.item().is_integer():
+                found.add(str(int(values.item())))
+            elif values.size:
+                found.add(f"{dtype} {data}")
+    return found - {"0", "1"}
 
 
 def logging_state(step: Json, names: list[str], logged: list[int]) -> Json:

@@ -1,7 +1,5 @@
 """Writes the JSON form of a program, as the Go package internal/compute/program reads it."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import itertools

@@ -3,8 +3,6 @@
 A long transform is split into short ones, by the method of Cooley and Tukey, so the matrices stay small.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

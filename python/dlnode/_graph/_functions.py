@@ -1,7 +1,5 @@
 """Functions in dlnode's format, which the Go package internal/compute/program defines: their types and a builder."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field

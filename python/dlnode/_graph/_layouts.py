@@ -5,14 +5,10 @@ transposes. This builder moves each transpose behind the operations that follow 
 then removes those that nothing reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from dlnode._graph._functions import Builder, Op, Value
-
-T = TypeVar("T")
 
 ELEMENTWISE = frozenset(
     "negate abs sign not floor ceil round_even sqrt rsqrt exp expm1 log log1p logistic tanh erf erfc sin cos tan "
@@ -26,7 +22,7 @@ def inverse(axes: Sequence[int]) -> list[int]:
     return sorted(range(len(axes)), key=axes.__getitem__)
 
 
-def pick(items: Sequence[T], indices: Iterable[int]) -> list[T]:
+def pick[T](items: Sequence[T], indices: Iterable[int]) -> list[T]:
     return [items[index] for index in indices]
 
 

@@ -4,8 +4,6 @@ A bound follows from a counter that advances by a constant toward a limit. The l
 a gradient counts up to the final counter of the forward loop. So the analysis tracks an interval for small integers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ The frameworks compute inverses, determinants and all their gradients from these
 matrix, and the results have the layouts and signs of LAPACK.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from dlnode._graph._functions import Builder, Function, Value

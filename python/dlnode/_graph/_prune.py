@@ -1,14 +1,9 @@
 """Removes the operations that no output needs, also within loops and conditionals."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeVar
 
 from dlnode._graph._functions import Function, Op, Value
-
-T = TypeVar("T")
 
 
 def pruned(function: Function) -> Function:
@@ -83,5 +78,5 @@ def _with_inputs(function: Function, indices: Sequence[int]) -> Function:
     return dataclasses.replace(function, inputs=_pick(function.inputs, indices))
 
 
-def _pick(items: Sequence[T], indices: Sequence[int]) -> list[T]:
+def _pick[T](items: Sequence[T], indices: Sequence[int]) -> list[T]:
     return [items[i] for i in indices]

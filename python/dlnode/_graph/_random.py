@@ -1,7 +1,5 @@
 """Expresses HLO's random numbers by the format's one operation, which gives the bits of Philox4x32-10."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 from typing import Any

@@ -1,7 +1,5 @@
 """Computes the scalars of a function that follow from some known ones, such as counters and learning rates."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Collection, Iterable
 from typing import Any

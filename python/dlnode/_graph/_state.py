@@ -1,7 +1,5 @@
 """The variables of a tensor program, and the form that they have in checkpoints, where all tensors are float32."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 

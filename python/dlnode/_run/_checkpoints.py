@@ -1,7 +1,5 @@
 """Reads the checkpoints of a run."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator

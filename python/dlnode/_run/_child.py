@@ -1,7 +1,5 @@
 """Starts the dlnode program as a child process, reports its errors, and hides it from the forks of Python."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os
@@ -62,7 +60,7 @@ class Child:
             group["creationflags"] = subprocess.CREATE_NEW_PROCESS_GROUP
         elif not needs_terminal:
             group["start_new_session"] = True
-        elif sys.version_info >= (3, 11):
+        else:
             group["process_group"] = 0
         pipe = subprocess.PIPE
         self._messages = tempfile.TemporaryFile(buffering=0)  # a fork would copy the buffers of this and of the pipes

@@ -3,12 +3,10 @@
 docs/reference/metrics.md describes the reports from which the events come.
 """
 
-from __future__ import annotations
-
 import collections
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import NamedTuple, Union
+from typing import NamedTuple
 
 from dlnode._json import Json
 from dlnode._run import _checkpoints
@@ -56,7 +54,7 @@ class End(NamedTuple):
         return _checkpoints.within_run(self.reported_checkpoint) if self.reported_checkpoint else None
 
 
-Event = Union[Message, Progress, BatchLogs, Epoch, EpochState, End]
+type Event = Message | Progress | BatchLogs | Epoch | EpochState | End
 
 
 class Events:

@@ -1,7 +1,5 @@
 """Says if several machines will gain little, and why."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from dlnode._json import Json

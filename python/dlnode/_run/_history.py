@@ -1,7 +1,5 @@
 """Keeps the history of a run whose epoch states have only their own epochs, as with `checkpoint.short_history`."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Writes the job file of a run, and reads and sets its fields."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Locks on files, which exclude other threads and processes, and end with the process that holds them."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The arguments that say where a model trains, and how its batch is divided. All front ends take the same."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

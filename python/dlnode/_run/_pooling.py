@@ -4,8 +4,6 @@ Fewer updates then see the same samples. So the learning rate rises, and all tha
 All front ends follow these rules.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass

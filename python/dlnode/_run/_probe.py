@@ -1,7 +1,5 @@
 """Runs one train step of a tensor program in the way of a node, with `dlnode job probe`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, NamedTuple

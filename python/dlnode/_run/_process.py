@@ -5,8 +5,6 @@ leaves the signals of the terminal to Python, and ends when its standard input d
 Its value is the argument `client`: "keras" for messages in the terms of Keras, and otherwise "python".
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

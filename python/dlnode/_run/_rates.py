@@ -1,7 +1,5 @@
 """Turns any series of learning rates into the field of a job."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np
@@ -10,6 +8,7 @@ from dlnode._json import Json
 from dlnode._refusals import TranslationError, require
 
 _RATE_TOLERANCES = 1e-4, 1e-3  # relative; the second is for schedules with many cycles
+_ROUNDING = 1e-6  # of a rate, as a share of the largest
 _MOST_RATES = 4000  # a job has at most 20,000 values
 
 
@@ -28,6 +27,21 @@ def table(steps: Any, rates: Any) -> Json:
             points = {"boundaries": steps[later].tolist() or [1], "values": rates[later or [0]].tolist()}
             return {"schedule": "piecewise_linear", "initial": float(rates[0]), **points}
     raise TranslationError(f"the schedule needs a table of more than {_MOST_RATES} rates; divide it among several fits")
+
+
+def are_alike(one: float | Json, other: float | Json) -> bool:
+    """Report whether two tables are of one schedule, which other processors or libraries may round differently."""
+    if not (isinstance(one, dict) and isinstance(other, dict)):
+        return False
+    curves = [([0, *each["boundaries"]], [each["initial"], *each["values"]]) for each in (one, other)]
+    (steps, rates), (other_steps, _) = curves
+
+    def error(at: Any) -> float:
+        return float(np.abs(np.subtract(*(np.interp(at, *curve) for curve in curves))).max())
+
+    # Rounding also moves corners, and a table is exact only at its own.
+    at_common, at_any = error(np.intersect1d(steps, other_steps)), error(np.union1d(steps, other_steps))
+    return bool(at_common <= _ROUNDING * max(rates) and at_any <= max(_RATE_TOLERANCES) * max(rates))
 
 
 def _corners(steps: Any, rates: Any, tolerances: Any) -> list[int]:

@@ -4,8 +4,6 @@ Steps are deterministic, so `dlnode job states` recomputes it on this machine, f
 base. That process starts with the first request, so a run whose states nobody asks for costs nothing more.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Writes and reads safetensors files of NumPy arrays."""
 
-from __future__ import annotations
-
 import math
 import os
 import re

@@ -10,8 +10,6 @@ A front end may also take any other finished run that it knows to be the same fi
 Runs that a live fit holds are left to that fit.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import glob

@@ -1,7 +1,5 @@
 """Tells the user how a fit trains, before its first step."""
 
-from __future__ import annotations
-
 import math
 import shlex
 

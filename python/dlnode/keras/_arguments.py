@@ -1,7 +1,5 @@
 """The arguments that `fit` shares with `model.fit`, with the defaults that Keras gives them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Reads the Python state that the code of a model can reach, which an eager step may change in each call."""
 
-from __future__ import annotations
-
 import collections
 import functools
 import random

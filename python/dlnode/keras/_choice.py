@@ -1,7 +1,5 @@
 """Chooses how a model is converted: by the table of layers if that is sure of it, and otherwise by tracing its step."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from typing import NamedTuple

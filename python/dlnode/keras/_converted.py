@@ -1,7 +1,5 @@
 """What a fit needs of a converted model, whether the table has translated its layers or its step is traced."""
 
-from __future__ import annotations
-
 import abc
 import hashlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Turns the arguments of `model.fit` into a request, and trains."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

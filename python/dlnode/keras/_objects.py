@@ -1,7 +1,5 @@
 """Inspects the objects of Keras: their names, the methods that they replace, and their arguments."""
 
-from __future__ import annotations
-
 import functools
 import importlib
 import inspect

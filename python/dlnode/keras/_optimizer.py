@@ -1,7 +1,5 @@
 """Reads and sets the learning rate and the step of any optimizer of Keras."""
 
-from __future__ import annotations
-
 import weakref
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The rules of `machines=` for the optimizers of Keras. Translated and traced models follow them alike."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import keras

@@ -3,8 +3,6 @@
 A new release of Keras may change any of these, so the tests run with the oldest and the newest supported one.
 """
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import functools
@@ -195,10 +193,12 @@ def _zeros_by_numpy(original: Callable[..., Any], initializer: Any, shape: Any, 
     return original(initializer, shape, dtype)
 
 
-def is_built(model: Any) -> bool:
-    """Report whether `model.fit` needs no batch to build the model, its losses and its metrics."""
+def builds_in_an_epoch(model: Any) -> bool:
+    """Report whether `model.fit` begins an epoch of its data only to build the model, its losses or its metrics."""
+    if hasattr(model, "_maybe_symbolic_build"):  # with JAX, Keras 3.16 reads that batch without an epoch
+        return False
     parts = [*all_layers(model), model._compile_loss, model._compile_metrics]
-    return all(part is None or part.built for part in parts)
+    return any(part is not None and not part.built for part in parts)
 
 
 def loss_tracker(model: Any) -> Any:
@@ -482,6 +482,12 @@ def continue_with(epochs: EpochIterator, elements: Iterator[Any]) -> None:
         return elements
 
     epochs._get_iterator = once
+
+
+def count_epoch(epochs: EpochIterator) -> None:
+    """Count an epoch that was not read. From Keras 3.16, the count seeds the order of a PyDataset's batches."""
+    if hasattr(epochs.data_adapter, "_epoch"):
+        epochs.data_adapter._epoch += 1
 
 
 def stop_workers(epochs: EpochIterator) -> None:

@@ -1,7 +1,5 @@
 """Evaluates the schedules of Keras, and the functions of LearningRateScheduler, before training."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import keras

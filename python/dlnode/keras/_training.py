@@ -4,8 +4,6 @@ If callbacks change something between two epochs that the run cannot follow, the
 fit would: with a new run, and with a new conversion unless only values have changed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

@@ -1,7 +1,5 @@
 """Moves tensors between Keras variables and safetensors files."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The supported releases of Keras, and the versions of dlnode's translation."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import importlib

@@ -10,15 +10,13 @@ They are thin clients. The dlnode program chooses the network as `dlnode init` d
 Pickles name the classes of this module and hold their attributes, so later releases must keep reading both.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import numbers
 import os
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Self
 
 import numpy as np
 from joblib import cpu_count
@@ -36,8 +34,6 @@ from dlnode.sklearn._process import Client, DataWarning
 from dlnode.sklearn._wording import Wording
 
 __all__ = ["Classifier", "DataWarning", "ProgramError", "Regressor"]
-
-_Self = TypeVar("_Self", bound="_Estimator")
 
 _PARAMETERS = """
 
@@ -91,7 +87,7 @@ class _Estimator(BaseEstimator):
         self.flags = flags
         self.dir = dir
 
-    def fit(self: _Self, X: Any, y: Any, sample_weight: Any = None) -> _Self:
+    def fit(self, X: Any, y: Any, sample_weight: Any = None) -> Self:
         """Train from scratch. Rows with the weight 0 are left out. If this fails, the estimator is not fitted."""
         for name in ("_models", "_client"):
             self.__dict__.pop(name, None)
@@ -131,7 +127,7 @@ class _Estimator(BaseEstimator):
         return self
 
     @classmethod
-    def load(cls: type[_Self], run: str | os.PathLike[str]) -> _Self:
+    def load(cls, run: str | os.PathLike[str]) -> Self:
         """Return an estimator with the model of a run directory or a checkpoint. Nothing is unpickled.
 
         It takes frames with the run's feature columns in any order, and ignores other columns.
@@ -193,7 +189,7 @@ class _Estimator(BaseEstimator):
         local = ("_client", "nodes", "hosts", "kubernetes", "image", "flags", "dir")
         return {name: value for name, value in vars(self).items() if name not in local}
 
-    def __deepcopy__(self: _Self, memo: dict[int, Any]) -> _Self:
+    def __deepcopy__(self, memo: dict[int, Any]) -> Self:
         """Unlike a pickle, a copy stays in this process, so it keeps the arguments that say where it trains."""
         other = type(self).__new__(type(self))
         other.__setstate__(copy.deepcopy({k: v for k, v in vars(self).items() if k != "_client"}, memo))

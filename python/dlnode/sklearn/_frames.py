@@ -1,7 +1,5 @@
 """Converts the columns of pandas, Polars and NumPy to floats, integers or texts, without importing the first two."""
 
-from __future__ import annotations
-
 import datetime
 import decimal
 import json

@@ -1,7 +1,5 @@
 """The child process `dlnode frames`. The Go package cmd/dlnode/internal/frames describes its messages."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import os

@@ -1,7 +1,5 @@
 """Trains the models of an estimator, one after the other."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

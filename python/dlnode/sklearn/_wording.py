@@ -3,8 +3,6 @@
 The program writes for somebody who has a table in a file, and can edit its job. The user of an estimator has neither.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -6,8 +6,6 @@ All of the user's code runs on the caller's thread. The lead of the source over 
 and never on timing. So their draws of random numbers interleave in the same way on any nodes.
 """
 
-from __future__ import annotations
-
 import collections
 import hashlib
 import math
@@ -71,7 +69,7 @@ class Call:
         self._yielded = 0
         self._is_in_body = False
 
-    def results(self) -> Generator[Any, None, None]:
+    def results(self) -> Generator[Any]:
         self.updates.reminder.start()
         try:
             while planned := self.updates.peek(-(-_PLANNED // self.jobs.options.machines)):
@@ -102,7 +100,7 @@ class Call:
 
     # An epoch
 
-    def _epoch(self, demand: Demand) -> Generator[Any, None, None]:
+    def _epoch(self, demand: Demand) -> Generator[Any]:
         """Yield the results of the next updates, as far as one run can compute them."""
         if not self.is_training:
             self._require_no_changes(demand.first)

@@ -1,7 +1,5 @@
 """The class `Cluster`, which keeps the nodes up between its calls."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import weakref

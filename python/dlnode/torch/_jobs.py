@@ -4,8 +4,6 @@ A run is only a place to compute. The result of a call depends on the values of 
 nothing else of the run (`feed.calls`). So a run serves any call whose values its state has.
 """
 
-from __future__ import annotations
-
 import collections
 import hashlib
 import json

@@ -5,8 +5,6 @@
     call.results   a line of JSON with the values of each update that the nodes have reported
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Batches and results as nests: tuples, lists, dictionaries and objects, with tensors and other values as leaves."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable
 from typing import Any

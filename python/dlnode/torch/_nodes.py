@@ -1,7 +1,5 @@
 """A run whose nodes are up. Each call is one epoch of its feed, or several if its later batches need more."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import shutil

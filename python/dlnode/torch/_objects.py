@@ -5,8 +5,6 @@ values of its batch first. If the source of the batches uses one, that is refuse
 to what the step reads.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Container, Iterator, Mapping

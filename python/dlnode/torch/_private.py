@@ -1,7 +1,5 @@
 """All uses of PyTorch's private names. A test keeps them out of the other modules."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import importlib

@@ -1,19 +1,15 @@
 """Notices when the user's code touches some tensors. Code that touches none of them runs at its full speed."""
 
-from __future__ import annotations
-
 import functools
 import gc
 import itertools
 from collections.abc import Callable, Container, Iterable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import torch
 
 from dlnode.torch import _private
 from dlnode.torch._trace._tensors import tensors_in
-
-T = TypeVar("T")
 
 # These say nothing about the values of a tensor.
 _HARMLESS = {
@@ -58,7 +54,7 @@ def _disarm(tensor: torch.Tensor) -> None:
         tensor.__class__ = type(tensor).__base__
 
 
-class Tripwire(Generic[T]):
+class Tripwire[T]:
     """Calls `on_use` with the tag of a tensor, before any function first uses its values."""
 
     def __init__(self, on_use: Callable[[T], None]) -> None:

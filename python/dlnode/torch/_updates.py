@@ -1,7 +1,5 @@
 """Reads the batches of a call ahead of the nodes, and groups them into updates."""
 
-from __future__ import annotations
-
 import collections
 import time
 from collections.abc import Callable, Iterable, Iterator

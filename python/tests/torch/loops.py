@@ -1,7 +1,5 @@
 """Small PyTorch programs, and their comparison with the eager loop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any

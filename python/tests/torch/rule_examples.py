@@ -1,7 +1,5 @@
 """Runs the lines of rule_examples.txt in eager PyTorch, and as a tensor program, on generated inputs."""
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """A call gives the same bits on any nodes, in any run, and after any failure."""
 
-from __future__ import annotations
-
 import io
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Keras with PyTorch's backend is traced by the recorder of dlnode.torch. These tests need KERAS_BACKEND=torch."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

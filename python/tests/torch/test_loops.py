@@ -1,7 +1,5 @@
 """What the loop, its source and the code between two calls do to the model is followed or refused."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import io

@@ -1,7 +1,5 @@
 """Compares each rule with eager PyTorch, in values and gradients. RULES_SEED selects other shapes and values."""
 
-from __future__ import annotations
-
 import functools
 import math
 import os

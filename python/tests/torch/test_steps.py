@@ -1,7 +1,5 @@
 """What a step does, in PyTorch and in Python, is followed or refused."""
 
-from __future__ import annotations
-
 import collections
 import itertools
 import math

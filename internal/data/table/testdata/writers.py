@@ -32,7 +32,7 @@ class Column(NamedTuple):
 
 
 CLOCKS = [dt.datetime.fromisoformat(t) for t in ("2024-01-31 23:30:00.25", "1969-12-31 23:59:59.5", "1880-07-01")]
-INSTANTS = [t.replace(tzinfo=dt.timezone.utc) for t in CLOCKS]
+INSTANTS = [t.replace(tzinfo=dt.UTC) for t in CLOCKS]
 WAITS = [dt.timedelta(days=40, seconds=1.5), dt.timedelta(0), dt.timedelta(hours=25)]
 TIMES = [dt.time(8, 30), dt.time(0), dt.time(23, 59, 59, 250000)]
 WORDS = ["b", "a", "b"]

@@ -3,8 +3,6 @@
 A complex tensor is a Pair of real ones, so tuples, loops and conditionals need no rules of their own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Converts a module of HLO to one function of the format: it inlines calls, flattens tuples, and nests control flow."""
 
-from __future__ import annotations
-
 import collections
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """What a framework computes where HLO leaves the result open, or where the framework's own kernels differ from it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ length are arbitrary. This module follows the lengths through the operations, in
 elements wherever an operation would combine them with others.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable
 

@@ -1,9 +1,7 @@
 """Reads an HloModuleProto. No other module knows its fields."""
 
-from __future__ import annotations
-
 import re
-from typing import Any, NamedTuple, Union
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -57,7 +55,7 @@ class Pair(list[Any]):
     """The real and the imaginary part of a complex tensor, or their shapes."""
 
 
-Shape = Union[Array, list["Shape"]]  # a list is a tuple of HLO, or a Pair
+type Shape = Array | list[Shape]  # a list is a tuple of HLO, or a Pair
 
 
 class Instruction:

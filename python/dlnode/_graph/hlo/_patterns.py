@@ -4,8 +4,6 @@ The format names these functions. Each framework and release writes a comparison
 recognized by their results on sample values.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Callable, Sequence

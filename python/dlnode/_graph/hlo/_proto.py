@@ -3,8 +3,6 @@
 An enum is declared as an integer. Text and packed floats are declared as bytes, which have the same wire format.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory

@@ -1,7 +1,5 @@
 """Converts the instructions of HLO that have neither control flow nor a state, each to operations of the format."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable
@@ -128,6 +126,7 @@ FORMULAS: dict[str, Callable[..., Value]] = {
     "atanh": _atanh,
     "clamp": _clamp,
     "cosh": _cosh,
+    "fma": lambda b, x, y, z: b.apply("add", b.apply("multiply", x, y), z),  # which rounds twice
     "sinh": _sinh,
 }
 

@@ -4,8 +4,6 @@ The name of an instruction only suggests what it belongs to. An expansion is rep
 function.
 """
 
-from __future__ import annotations
-
 import math
 import re
 

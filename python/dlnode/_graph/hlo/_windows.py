@@ -3,8 +3,6 @@
 Examples are the cumulative logsumexp, and the second derivative of max pooling.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Notices when a hook first uses the values of some variables, so that those can be loaded or refused then."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -4,8 +4,6 @@ A hook that only takes the logs costs the nodes nothing. Once one uses a variabl
 Pooled batches are shown as with `steps_per_execution`: the first one begins, and the last one ends.
 """
 
-from __future__ import annotations
-
 import collections
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Finds what callbacks have changed in the model or in its stored data."""
 
-from __future__ import annotations
-
 import zlib
 from typing import Any
 

@@ -4,8 +4,6 @@ The callbacks that have become fields of the job are called too, so that they pr
 The epochs that an earlier process has trained are replayed from the history in a checkpoint.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections.abc import Callable

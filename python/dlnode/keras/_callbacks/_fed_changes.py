@@ -1,7 +1,5 @@
 """Notes what the hooks between two epochs change in fed data, since a resumed fit does not call those hooks again."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path

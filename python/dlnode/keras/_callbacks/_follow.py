@@ -1,7 +1,5 @@
 """Follows the events of a run: passes them to the callbacks, and lets the feed advance as far as those allow."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import shutil

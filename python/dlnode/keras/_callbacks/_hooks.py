@@ -3,8 +3,6 @@
 A fit is usually one run. If callbacks change something that the run cannot follow, another run continues the fit.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """The logs of epochs outside the dict that callbacks get: in Keras' metric objects, and in the run directory."""
 
-from __future__ import annotations
-
 import functools
 import numbers
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Shows the progress of a run with Keras' bar, which works in terminals, notebooks and logs."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Keeps a checksum of each batch that a run is fed, so that a source can prove that it gives the same batches again."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Sorts callbacks. Keras' own that decide become fields of the job, where they can, and all others stay in Python."""
 
-from __future__ import annotations
-
 import copy
 import math
 from typing import Any

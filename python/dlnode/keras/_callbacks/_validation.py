@@ -1,7 +1,5 @@
 """Validates with Keras itself, if callbacks have led to a model or to data that the nodes have not validated."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import keras

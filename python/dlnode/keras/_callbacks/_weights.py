@@ -1,7 +1,5 @@
 """Moves the states of a run into the model, and keeps the weights that EarlyStopping restores."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A batch of NumPy arrays, and its conversion from the types that Keras accepts."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple

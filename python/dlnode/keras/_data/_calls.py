@@ -4,8 +4,6 @@ The model is called on symbolic tensors, while nested models and custom layers r
 decides which input, mask and `training` argument each built-in layer gets.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import inspect

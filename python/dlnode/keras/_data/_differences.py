@@ -1,7 +1,5 @@
 """Warns where dlnode reads data otherwise than Keras does."""
 
-from __future__ import annotations
-
 import keras
 
 from dlnode._refusals import warn

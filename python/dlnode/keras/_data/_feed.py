@@ -1,7 +1,5 @@
 """Gives the feeder of a run the batches of Keras' data, and the learning rates of Keras' optimizer."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterator

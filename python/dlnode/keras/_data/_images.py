@@ -1,7 +1,5 @@
 """Stores the images of an ImageDataGenerator, so that the nodes augment them."""
 
-from __future__ import annotations
-
 import copy
 import math
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Runs the leading layers of a model in Keras, on each batch, so that the nodes get their results."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Opens the training and the validation data of a fit, and stores what is not fed."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -58,7 +56,7 @@ def _open(request: Request, some: list[Data], refusals: Refusals) -> None:
     callbacks = request.callbacks
     for data in reversed(some):
         is_probing = keras.backend.backend() != "tensorflow" and not data.reading.is_validation
-        data.reading.is_building = is_probing and not _private.is_built(request.model)
+        data.reading.is_building = is_probing and _private.builds_in_an_epoch(request.model)
         data.reading.may_change = callbacks.has_custom_code
         with refusals.about(data.name):
             if data.reading.is_validation and callbacks.reads_validation_batches:

@@ -5,8 +5,6 @@ normalization may rely on which samples share a batch, so a dataset that shuffle
 decides that, since a few passes cannot show which orders are possible.
 """
 
-from __future__ import annotations
-
 import itertools
 from typing import Any, NamedTuple
 

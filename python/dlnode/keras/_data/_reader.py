@@ -1,7 +1,5 @@
 """Reads data epoch by epoch with Keras' own iterator, so that workers and epoch hooks run as in `model.fit`."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterator
@@ -140,6 +138,7 @@ class Reader:
         if self.is_indexed:
             self.x.on_epoch_begin()
             self.x.on_epoch_end()
+            _private.count_epoch(self.iterator)
 
     def abandon_epoch(self) -> None:
         """End the running epoch early, with its hook."""

@@ -1,7 +1,5 @@
 """What the rest of the package knows of the training or the validation data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
@@ -26,7 +24,7 @@ class Reading:
     shuffle: bool | str = False  # as in `model.fit`
     is_validation: bool = False
     may_change: bool = False  # whether a callback could change the data
-    is_building: bool = False  # whether Keras would read a batch to build the model
+    is_building: bool = False  # whether Keras would begin an epoch to build the model
     is_inexact: bool = False  # whether it may resume a run of an earlier release, which mixed and rounded batches
     prefers_storing: bool = False  # whether that run needs stored data, as with machines=
 

@@ -6,8 +6,6 @@ All other data is fed: Python reads it while they train. Some data shows only la
 `NeedsFeed` then makes `fit` open it again.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import math

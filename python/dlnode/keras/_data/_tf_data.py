@@ -1,7 +1,5 @@
 """Finds out from its graph whether a tf.data.Dataset can be stored, and whether it is safe to read a part of it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -5,8 +5,6 @@ package walks the operations. NumPy computes the common ones. XLA computes each 
 only once for equal layers.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 A rule takes the parameters of an equation and its operands. The caller converts its result to the equation's type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The function `fit`, and the class `Cluster`, within which `keras.Model.fit` trains on dlnode."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import functools

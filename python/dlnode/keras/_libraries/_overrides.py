@@ -1,7 +1,5 @@
 """A model's own `fit` and `evaluate`. The first runs around dlnode, and the second must not affect a validation."""
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import threading

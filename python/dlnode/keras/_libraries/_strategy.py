@@ -1,7 +1,5 @@
 """Lets a model from the scope of a tf.distribute strategy train as an ordinary one. The nodes replace the replicas."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from typing import Any

@@ -3,8 +3,6 @@
 So the first run of a fit records, once the fit has ended, which callbacks it had and which weights they have saved.
 """
 
-from __future__ import annotations
-
 import glob
 import hashlib
 import os

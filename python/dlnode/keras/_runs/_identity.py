@@ -4,8 +4,6 @@ A run stores this, and a later call takes the run only if it gives the same. The
 code, the stored data and most arguments. The runs of earlier releases have only that.
 """
 
-from __future__ import annotations
-
 import enum
 import os
 import re

@@ -1,7 +1,5 @@
 """Completes the job for the stored data, and finds the run that it begins or resumes."""
 
-from __future__ import annotations
-
 import math
 import tempfile
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Package internal/format/legend of the program defines the fields.
 """
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import hashlib

@@ -1,7 +1,5 @@
 """The function `load`, and the file by which it knows the variable of each tensor in a run's checkpoints."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

@@ -1,7 +1,5 @@
 """Translates random image layers and ImageDataGenerator to the job's `augment` section."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Compares the test and training steps of Keras and dlnode on a few real samples, before anything is trained."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections.abc import Iterator

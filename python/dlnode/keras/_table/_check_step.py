@@ -4,8 +4,6 @@ Both sides take the step without dropout and augmentation. Adam turns the roundi
 step, so the optimizer of Keras gets the gradient of dlnode.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import Executor
 from pathlib import Path
 from typing import Any

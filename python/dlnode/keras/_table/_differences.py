@@ -3,8 +3,6 @@
 If Keras is right, the step is traced. If that is an error of Keras or its backend, the user gets a warning.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import keras

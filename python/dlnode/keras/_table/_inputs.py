@@ -1,7 +1,5 @@
 """Splits the calls of a model: Keras preprocesses the data, the job augments it, and the rest are its layers."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 from typing import Any

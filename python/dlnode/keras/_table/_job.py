@@ -1,7 +1,5 @@
 """Assembles the job for a compiled model and the arguments of `fit`."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections.abc import Iterator
@@ -14,7 +12,7 @@ import numpy as np
 
 from dlnode._json import Json
 from dlnode._refusals import NeedsFeed, Refusals, SeveralShapes, require
-from dlnode._run import _checkpoints, _job_file
+from dlnode._run import _checkpoints, _job_file, _rates
 from dlnode._run._workspace import Run
 from dlnode.keras import _objects, _optimizer, _private, _variables
 from dlnode.keras._arguments import Request, Sizing
@@ -260,6 +258,19 @@ class Translation(Converted):
         return _plan.plan(self, job, sizing, directory)
 
     def key(self, job: Json, sizing: Sizing) -> str:
+        return _digest(self._identity(job, sizing))
+
+    def has_arguments_of(self, run: Run, key: str, job: Json, sizing: Sizing) -> bool:
+        """The backend computes the rates of a schedule, so their last bits depend on its release and the processor."""
+        if run.key == key or not _optimizer.has_schedule(self.model.optimizer):
+            return run.key == key
+        identity = self._identity(job, sizing)
+        ((kind, section),) = identity["optimizer"].items()
+        stored = _job_file.read(run.path / "job.yaml").get("optimizer", {}).get(kind, {}).get("learning_rate", 0)
+        with_stored = identity | {"optimizer": {kind: section | {"learning_rate": stored}}}
+        return _rates.are_alike(section["learning_rate"], stored) and run.key == _digest(with_stored)
+
+    def _identity(self, job: Json, sizing: Sizing) -> Json:
         if self.pooling:  # the plan may differ in another process or release, and a run keeps its own
             batch = [self.pooled_batches, None if self.epochs.is_fed else job["batch"]["global"]]
             job = job | {"batch": batch, "sync": sizing.link_flag, "optimizer": self.fields["optimizer"]}
@@ -270,7 +281,7 @@ class Translation(Converted):
             identity["feed"] = self.request.fed_kinds
         if self.epochs.is_fed and not self.pooling:
             identity["batch"] = sizing.microbatch
-        return hashlib.sha256(_job_file.encode(identity).encode()).hexdigest()
+        return identity
 
     def as_of(self, version: int) -> Converted | None:
         refusals = Refusals()
@@ -278,6 +289,10 @@ class Translation(Converted):
         if refusals.errors:
             raise refusals.errors[0]
         return None if refusals else t
+
+
+def _digest(identity: Json) -> str:
+    return hashlib.sha256(_job_file.encode(identity).encode()).hexdigest()
 
 
 def _keys(x: Any) -> list[Any]:

@@ -1,7 +1,5 @@
 """Translates built-in layers. The table LAYERS, at the end, matches classes exactly, and never names."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from functools import partial

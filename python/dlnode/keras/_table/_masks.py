@@ -7,8 +7,6 @@ where a layer or a loss uses it.
 Keras computes its masks with operations that the trace has recorded, so their meaning can be read from those.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import keras

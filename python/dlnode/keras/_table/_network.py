@@ -1,7 +1,5 @@
 """Collects the layers of a job, and the Keras variables that are their tensors."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Translates losses and metrics, as Keras has assigned them to the outputs."""
 
-from __future__ import annotations
-
 import inspect
 import math
 from dataclasses import dataclass
@@ -200,7 +198,7 @@ def _loss(loss: Any) -> tuple[str, Json]:
         require(names, f"the loss {describe(function)} is not supported")
         return names[0], {}
     require(type(loss) in LOSSES, f"the loss {describe(loss)} is not supported")
-    require_defaults(loss, ["from_logits", "label_smoothing", "fn"])
+    require_defaults(loss, ["from_logits", "label_smoothing", "delta", "fn"])
     arguments = _private.loss_arguments(loss)
     require(arguments.get("delta", 1) == 1, "Huber is supported only with delta=1")
     return LOSSES[type(loss)], arguments

@@ -1,7 +1,5 @@
 """Finds the obstacles that are not among the calls of a model, and those of a model that could not be traced."""
 
-from __future__ import annotations
-
 import collections
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Translates what has no weights: activations, arithmetic, and changes of shape."""
 
-from __future__ import annotations
-
 import inspect
 import math
 from collections.abc import Callable, Sequence

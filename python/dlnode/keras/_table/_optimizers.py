@@ -1,7 +1,5 @@
 """Translates an optimizer and its state."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from keras import optimizers

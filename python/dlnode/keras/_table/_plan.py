@@ -1,7 +1,5 @@
 """Divides the batch of a translated model into microbatches, or pools several batches for several machines."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Asks the program about the job of a translated model, without training it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -1,11 +1,9 @@
 """Computes the steps of a translated model in Keras, without random numbers and without changing a variable."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import keras
 import numpy as np
@@ -27,7 +25,6 @@ PENALTY = "penalty:"  # begins the name of the part of a gradient that the tenso
 
 _CORRECTIONS = "dlnode.keras._traced._tensorflow._corrections"
 
-Result = TypeVar("Result")
 Results = tuple[Arrays, Arrays]  # of a step, by their names: its tensors, and its logs
 
 
@@ -141,7 +138,7 @@ def _keeping(variables: list[Any]) -> Iterator[None]:
             variable.assign(value)
 
 
-def _prepared(function: Callable[..., Result], example: tuple[Any, ...], is_traceable: bool) -> Callable[..., Result]:
+def _prepared[T](function: Callable[..., T], example: tuple[Any, ...], is_traceable: bool) -> Callable[..., T]:
     """Return a function of nested tensors as one of nested arrays."""
     if keras.backend.backend() == "jax" and is_traceable:
         return _prepared_in_jax(function, example)
@@ -153,15 +150,15 @@ def _prepared(function: Callable[..., Result], example: tuple[Any, ...], is_trac
     if keras.backend.backend() == "tensorflow":  # its losses find more logits in a graph, as in model.fit
         graph = importlib.import_module("tensorflow").function(function, autograph=False)
         run = graph.get_concrete_function(*tensors(example))  # a call of `graph` would warn of frequent tracing
-    return lambda *arrays: cast(Result, keras.tree.map_structure(_variables.values, run(*tensors(arrays))))
+    return lambda *arrays: cast(T, keras.tree.map_structure(_variables.values, run(*tensors(arrays))))
 
 
-def _prepared_in_jax(function: Callable[..., Result], example: tuple[Any, ...]) -> Callable[..., Result]:
+def _prepared_in_jax[T](function: Callable[..., T], example: tuple[Any, ...]) -> Callable[..., T]:
     jax = importlib.import_module("jax")
     traced = jax.jit(function).trace(*example)
     flat = importlib.import_module("dlnode.keras._jax_reference").as_function(traced)
     structure = jax.tree.structure(traced.out_info)
-    return lambda *arrays: cast(Result, jax.tree.unflatten(structure, flat(*jax.tree.leaves(arrays))))
+    return lambda *arrays: cast(T, jax.tree.unflatten(structure, flat(*jax.tree.leaves(arrays))))
 
 
 def _differentiate(function: Callable[[Arrays], tuple[Any, Any]], tensors: Arrays) -> tuple[Arrays, Any]:

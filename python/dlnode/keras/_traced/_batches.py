@@ -1,7 +1,5 @@
 """Brings a batch into the form in which a traced step takes it."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from dlnode._refusals import require

@@ -1,7 +1,5 @@
 """The function `capture`, which traces the steps of a model for some batch sizes."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 from collections.abc import Iterable, Sequence

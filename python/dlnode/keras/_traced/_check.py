@@ -1,7 +1,5 @@
 """Compares the traced steps with those of Keras on real samples, before anything is trained."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 from concurrent.futures import ThreadPoolExecutor

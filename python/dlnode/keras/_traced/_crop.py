@@ -1,7 +1,5 @@
 """Lets XLA compile RandomCrop."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Tells whether a change of Python's state, such as an annealed attribute, has changed the steps of an eager model."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

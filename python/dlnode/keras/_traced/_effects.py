@@ -1,7 +1,5 @@
 """Deals with the effects of a model's Python code, which runs once in a trace, and not in each step."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import sys

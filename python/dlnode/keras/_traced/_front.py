@@ -3,8 +3,6 @@
     x ─► lookups, in Keras ─► numbers ─► the nodes ─► the step, in which those layers only return these numbers
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Traces and runs a step with JAX. The functions are those of _step.Backend."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections.abc import Callable
@@ -71,7 +69,7 @@ def trace(step: Step) -> Trace:
         tensors = [*map(_private.held_value, variables), *step.tensors]
         traced = pure.jit().trace(*(jax.ShapeDtypeStruct(tensor.shape, tensor.dtype) for tensor in tensors))
         if len(pure.touched) == len(variables):
-            hlo = traced.lower().compiler_ir("hlo").as_serialized_hlo_module_proto()
+            hlo = _private.jax_hlo(traced)
             _refuse_callbacks(step, hlo)
             convert = functools.partial(from_hlo, step, hlo, _DIALECT if step.follows_kernels else Dialect())
             return Trace(variables, pure.logs, convert, traced=traced)

@@ -1,7 +1,5 @@
 """Assembles the job of a model that the table cannot translate. Its steps are traced into a program."""
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import json

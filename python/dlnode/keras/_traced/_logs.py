@@ -1,7 +1,5 @@
 """Restores the logs of a traced step from the values of its job, which are all scalars."""
 
-from __future__ import annotations
-
 import collections
 import json
 import math

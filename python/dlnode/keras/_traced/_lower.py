@@ -1,7 +1,5 @@
 """Turns one step of a model into a function of the format, and connects that function to the model's state."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import hashlib
@@ -24,6 +22,7 @@ from dlnode.keras._traced._step import Backend, Step, Trace
 _LARGE_BYTES = 1 << 16  # a constant above this size becomes part of the state, so that the file stays small
 
 _DYNAMIC_LOG = "the shape of a log or variable depends on the data. Reduce the tensor to a number first"
+_WRAPPERS = "Unable to automatically build", "Error when computing loss"  # the errors that Keras puts around others
 _NEEDS_VALUES = (
     "it needs the value of a tensor in Python, which a traced step does not have. "
     "Use keras.ops in place of NumPy, and keras.ops.where in place of `if` and of boolean indices"
@@ -64,7 +63,7 @@ def refusing(step: Step) -> Iterator[None]:
 
 
 def _reason(error: BaseException) -> str:
-    if str(error).startswith("Unable to automatically build") and error.__context__:
+    if str(error).startswith(_WRAPPERS) and error.__context__:
         return _reason(error.__context__)
     if isinstance(error, TranslationError):
         return "; ".join(error.parts)

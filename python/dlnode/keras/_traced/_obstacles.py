@@ -1,7 +1,5 @@
 """Finds what affects training, but would not be part of a traced step."""
 
-from __future__ import annotations
-
 from dlnode._refusals import Refusals, require
 from dlnode.keras import _optimizer
 from dlnode.keras._arguments import Request, refuse_steps

@@ -3,8 +3,6 @@
 During a trace each of these runs in a numbered name scope, which both backends copy into the metadata of HLO.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Callable, Iterator

@@ -6,8 +6,6 @@ An optimizer's counter still counts batches, so its schedule keeps its length. O
 count updates, by which Adam corrects its moments. The nodes have the rules for all other variables.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -3,8 +3,6 @@
 A function imports its backend itself, since only one of TensorFlow, JAX and PyTorch may be installed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 from collections.abc import Callable, Iterator, Sequence
@@ -121,6 +119,20 @@ def record_shardings(model: Any) -> None:
         model._record_training_state_sharding_spec()
 
 
+def jax_hlo(traced: Any) -> bytes:
+    """Return the HLO of a traced function.
+
+    By default, JAX 0.12 would pass large constants as parameters, and expand erfc without its name.
+    """
+    modules = "config", "interpreters.mlir", "lib.mlir.dialects"
+    config, mlir, dialects = (importlib.import_module(f"jax._src.{name}") for name in modules)
+    limit = getattr(config, "embedded_constants_max_bytes", None)
+    erfc = importlib.import_module("jax").lax.erfc_p, lambda _, x, **__: [dialects.chlo.erfc(x)]
+    with contextlib.nullcontext() if limit is None else limit(-1):
+        lowered = traced.lower(_private_parameters=mlir.LoweringParameters(override_lowering_rules=(erfc,)))
+        return bytes(lowered.compiler_ir("hlo").as_serialized_hlo_module_proto())
+
+
 def jax_trace() -> Any:
     """Return an object that compares equal only within the same transformation, loop body or branch of JAX."""
     return importlib.import_module("jax._src.core").get_opaque_trace_state(convention=None)
@@ -143,8 +155,8 @@ def draw_seed(seed: Any) -> Any:
 def intercepted_conditions(replacement: Callable[..., Any]) -> Iterator[None]:
     """Intercept the function behind keras.ops.cond, under both of its names."""
     backend = importlib.import_module("keras.src.backend")
-    core = getattr(backend, "ops", backend).core
-    with intercepted(core, "cond", replacement), intercepted(backend, "cond", replacement):
+    operations = getattr(backend, "ops", backend)  # Keras 3.16 has moved them
+    with intercepted(operations.core, "cond", replacement), intercepted(operations, "cond", replacement):
         yield
 
 

@@ -5,8 +5,6 @@ the gradients become logs, and the optimizers get a fixed pattern in their place
 from equal gradients, and a later part of the step, such as the second half of a GAN's, has the same weights.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -6,8 +6,6 @@ converter must have the same constants, and its steps must agree on the first ba
 The run then continues with its own program.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The state of a traced model: each tensor that persists from step to step, with its name and role in the file."""
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import zlib

@@ -1,7 +1,5 @@
 """What the backends have in common: the step that they trace, and their result."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

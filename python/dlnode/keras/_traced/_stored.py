@@ -1,7 +1,5 @@
 """Gives the variables of a traced model the form that they have in checkpoints, where all tensors are float32."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from typing import Any

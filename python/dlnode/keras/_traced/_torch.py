@@ -1,7 +1,5 @@
 """Traces and runs a step with PyTorch, by the recorder of dlnode.torch. The functions are those of _step.Backend."""
 
-from __future__ import annotations
-
 import contextlib
 import contextvars
 import dataclasses

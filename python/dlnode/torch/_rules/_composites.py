@@ -3,8 +3,6 @@
 Their own kernels read values, or have gradients that no decomposition covers. Each has the parameters of the original.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The lengths are data. Each text has a state for each label that it could have, and one for a blank before and after.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -3,8 +3,6 @@
 Each computes with the channels last, and in the form that JAX gives it, for which the nodes have their fast kernels.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Sequence

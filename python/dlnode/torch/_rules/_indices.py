@@ -3,8 +3,6 @@
 The format clamps an index that is out of range, where PyTorch raises an error. So each gather has an assertion.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 PyTorch could decompose these. The forms here take fewer passes over the activations, and fewer exchanges.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

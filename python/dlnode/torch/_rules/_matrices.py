@@ -1,7 +1,5 @@
 """The rules of linear systems, inverses and determinants. The last two axes of a tensor are a matrix."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any

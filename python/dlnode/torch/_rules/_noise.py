@@ -3,8 +3,6 @@
 Each gets a generator, and the result with its axes in the order of the memory. So do its tensor arguments.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

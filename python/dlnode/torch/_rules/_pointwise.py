@@ -1,7 +1,5 @@
 """The rules of element-wise operators, and of those that create or join tensors."""
 
-from __future__ import annotations
-
 import functools
 import math
 import operator

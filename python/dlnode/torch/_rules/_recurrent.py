@@ -4,8 +4,6 @@ PyTorch would unroll the timesteps. Here only the product with the hidden state 
 whole sequence at once. Time is axis 0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

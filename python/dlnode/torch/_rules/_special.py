@@ -3,8 +3,6 @@
 They compute with 64 bits, so that their formulas need no care for cancellation or overflow.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The rules of reductions, of sorting, and of products."""
 
-from __future__ import annotations
-
 import functools
 import math
 from typing import Any

@@ -4,17 +4,14 @@ A rule gets the type and the shape of the result, or a list of these, and then t
 are arrays. The recorder fills in the defaults, drops options such as `dtype`, and converts the result to its type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from dlnode._graph._arrays import Array
 from dlnode._graph._functions import UNSUPPORTED, Op, Value
 from dlnode._graph._layouts import Layouts
 
 Rule = Callable[..., Any]
-R = TypeVar("R", bound=Rule)
 
 RULES: dict[str, Rule | None] = {}  # by "operator" or "operator.overload"; None leaves an overload to PyTorch
 NOISE: dict[str, Rule] = {}  # likewise; these get a Generator first
@@ -43,7 +40,7 @@ class Graph(Layouts):
         return super().emit(code, args, results, *rest, **named)
 
 
-def rule(names: str, table: dict[str, Any] = RULES) -> Callable[[R], R]:
+def rule[R: Rule](names: str, table: dict[str, Any] = RULES) -> Callable[[R], R]:
     def register(function: R) -> R:
         table.update(dict.fromkeys(names.split(), function))
         return function

@@ -1,7 +1,5 @@
 """The operators whose results share the memory of their operand."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from typing import Any, NamedTuple

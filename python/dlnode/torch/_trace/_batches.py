@@ -1,7 +1,5 @@
 """A batch of the user's, as a step gets it on the nodes."""
 
-from __future__ import annotations
-
 import collections
 from typing import Any, NoReturn
 

@@ -4,8 +4,6 @@ The program gets PyTorch's random numbers. It logs its own gradients, and contin
 deep network cannot hide an error of the update, or be taken for one.
 """
 
-from __future__ import annotations
-
 import tempfile
 from pathlib import Path
 from typing import Any

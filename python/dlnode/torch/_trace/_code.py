@@ -1,7 +1,5 @@
 """Looks at the user's Python code: which line runs, and what a step does that no object shows."""
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import dis

@@ -1,7 +1,5 @@
 """Replaces the functions of PyTorch that the recorder cannot follow: they read values, or bypass the dispatcher."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 During a trace, it is a scalar tensor, so that arithmetic on it is recorded. Any use that needs its value is noticed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import operator

@@ -4,8 +4,6 @@ With `machines=`, each gradient becomes its mean over the batches of an update a
 with DDP. Clipping and the optimizer then see that mean.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@ A `Snapshot` names each place by a path, such as "model.fc.weight". It can put a
 user's code.
 """
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """Runs each ATen operation on the real tensors, and appends it to a graph."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Calls a step once under the recorder, and turns what it has done into a trace."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import pickle

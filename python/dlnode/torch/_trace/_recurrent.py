@@ -1,7 +1,5 @@
 """Records each layer and direction of a recurrent network as one operation, whose loop _rules._recurrent has."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import torch

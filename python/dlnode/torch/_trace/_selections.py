@@ -1,7 +1,5 @@
 """`x[mask]`, whose length depends on the data, on its way to a sum or a mean."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any, NoReturn

@@ -1,7 +1,5 @@
 """The result of a trace, and the programs that are made of it."""
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import itertools

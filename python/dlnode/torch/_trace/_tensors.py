@@ -4,8 +4,6 @@ A tensor is known by its storage and its strides. So `.data`, writes through vie
 need no special case.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ A Python number is a constant of the traces until something changes it. It is th
 Python computes the next values of such numbers, and of counters in tensors, by the scalar operations of the trace.
 """
 
-from __future__ import annotations
-
 import collections
 import time
 import warnings

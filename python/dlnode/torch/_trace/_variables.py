@@ -1,7 +1,5 @@
 """The tensors that the steps of a call read and write, each known by the path of its place."""
 
-from __future__ import annotations
-
 import collections
 from typing import Any
 

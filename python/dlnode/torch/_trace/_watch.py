@@ -1,7 +1,5 @@
 """Tells quickly whether the Python state that a step reads has changed, and returns to an earlier moment of it."""
 
-from __future__ import annotations
-
 import gc
 import hashlib
 import itertools

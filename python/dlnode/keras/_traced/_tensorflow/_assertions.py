@@ -1,7 +1,5 @@
 """Keeps the conditions under which TensorFlow's kernels fail. XLA drops them, so they are marked for the converter."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Traces and runs a step with TensorFlow. The functions are those of _step.Backend."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import re

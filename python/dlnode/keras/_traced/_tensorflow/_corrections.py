@@ -1,7 +1,5 @@
 """Corrects two errors of TensorFlow's backend that JAX does not have, both in a trace and in the check's reference."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Lets XLA compile TensorFlow's CTC loss for sparse labels, which `K.ctc_batch_cost` uses."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any

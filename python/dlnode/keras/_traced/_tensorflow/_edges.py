@@ -1,7 +1,5 @@
 """Equivalents for the operations whose kernels in XLA differ from those of TensorFlow only for some operands."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import math

@@ -1,7 +1,5 @@
 """Equivalents for the operations of TensorFlow that have no kernel in XLA. TensorFlow derives their gradients."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Callable, Iterator, Sequence

@@ -5,8 +5,6 @@ bits. So the check replaces each random operation by arithmetic on Philox's raw 
 distributions are only roughly right, which does not matter to a comparison.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import inspect

@@ -4,8 +4,6 @@ For the gradient, TensorFlow keeps each tensor that a loop computes, once for ea
 each variable that the loop reads.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from typing import Any

@@ -6,8 +6,6 @@
 * Stateful operations with equal seeds draw equal numbers, as for an image and its mask. XLA ignores those seeds.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import re

@@ -1,7 +1,5 @@
 """Equivalents for the slices of TensorFlow that XLA gets wrong: those with computed limits or of a dynamic length."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -2,8 +2,6 @@
 other results.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools

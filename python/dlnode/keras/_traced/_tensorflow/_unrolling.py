@@ -3,8 +3,6 @@
 These are loops that need a gradient but have no maximum_iterations, and loops that fill an empty TensorArray.
 """
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import itertools
