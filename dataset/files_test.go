@@ -4,16 +4,19 @@ import (
 	"archive/tar"
 	"archive/zip"
 	"bytes"
-	"compress/gzip"
+	"compress/zlib"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"image"
 	"image/png"
+	"io"
 	"io/fs"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -150,17 +153,39 @@ func asPNG(t testing.TB, w, h int, pixels ...string) []byte {
 	}
 	var b bytes.Buffer
 	must(t, (&png.Encoder{CompressionLevel: png.NoCompression}).Encode(&b, img))
-	return b.Bytes()
+	return withStoredPixels(t, b.Bytes())
+}
+
+// inStoredBlocks returns some bytes as a DEFLATE stream without compression. The order of samples and the offsets in
+// errors depend on the bytes of their files, and those that package flate writes change with Go.
+func inStoredBlocks(content []byte) (stream []byte) {
+	for block := range slices.Chunk(content, math.MaxUint16) {
+		stream = binary.LittleEndian.AppendUint16(append(stream, 0), uint16(len(block)))
+		stream = append(binary.LittleEndian.AppendUint16(stream, ^uint16(len(block))), block...)
+	}
+	return append(stream, 1, 0, 0, 0xff, 0xff) // an empty last block
+}
+
+// withStoredPixels returns a PNG file whose only chunk of pixels has no compression.
+func withStoredPixels(t testing.TB, file []byte) []byte {
+	t.Helper()
+	at := bytes.Index(file, []byte("IDAT"))
+	end := at + 4 + int(binary.BigEndian.Uint32(file[at-4:]))
+	z, err := zlib.NewReader(bytes.NewReader(file[at+4 : end]))
+	must(t, err)
+	rows, err := io.ReadAll(z)
+	must(t, err)
+	chunk := slices.Concat([]byte("IDAT\x78\x01"), inStoredBlocks(rows), file[end-4:end]) // the checksum of the rows stays
+	size, sum := uint32(len(chunk)-4), crc32.ChecksumIEEE(chunk)
+	head := binary.BigEndian.AppendUint32(slices.Clone(file[:at-4]), size)
+	return slices.Concat(head, binary.BigEndian.AppendUint32(chunk, sum), file[end+4:])
 }
 
 func zipped(t testing.TB, content []byte) []byte {
 	t.Helper()
-	var b bytes.Buffer
-	z, err := gzip.NewWriterLevel(&b, gzip.NoCompression)
-	must(t, err)
-	_, err = z.Write(content)
-	must(t, errors.Join(err, z.Close()))
-	return b.Bytes()
+	file := append([]byte("\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff"), inStoredBlocks(content)...)
+	file = binary.LittleEndian.AppendUint32(file, crc32.ChecksumIEEE(content))
+	return binary.LittleEndian.AppendUint32(file, uint32(len(content)))
 }
 
 func asTar(t testing.TB, files map[string][]byte) []byte {

@@ -1,9 +1,13 @@
 package dataset
 
 import (
+	"bytes"
+	"compress/gzip"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -97,6 +101,19 @@ func TestARareCategoryIsKnownOrReported(t *testing.T) {
 	}
 }
 
+// recordedLog returns the file that parquetOf gave for the first rows of parquetfile.ClickLog. A sample depends on the
+// bytes of the footer, which change with the library that writes it.
+func recordedLog(t *testing.T, rows int) []byte {
+	t.Helper()
+	packed, err := os.ReadFile(fmt.Sprintf("testdata/clicks-%d.parquet.gz", rows))
+	must(t, err)
+	z, err := gzip.NewReader(bytes.NewReader(packed))
+	must(t, err)
+	file, err := io.ReadAll(z)
+	must(t, err)
+	return file
+}
+
 // The sample determines the preprocessing, so a run keeps that of its numerics version. This one does not represent a
 // sorted table: of few row groups, it has only the first and the last.
 func TestTheSampleOfNumerics10IsAsRecorded(t *testing.T) {
@@ -110,7 +127,7 @@ func TestTheSampleOfNumerics10IsAsRecorded(t *testing.T) {
 		{600, 200, []int{0, 3, 7, 11}, 287},
 		{96 * groupRows, smallSample, []int{0, 47, 95}, 2394.0833333333335},
 	} {
-		spec := logInOnePart(t, parquetfile.ClickLog(0, c.rows))
+		spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": recordedLog(t, c.rows)}))
 		spec.Normalize = "standard"
 		train, _ := opened(t, spec, Env{CacheDir: t.TempDir(), Numerics: 10, sampleRows: c.sample})
 		groups, center := sampledGroups(train), train.Info().Preprocess.Table.Columns[1].Center

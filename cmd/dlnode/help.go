@@ -100,7 +100,11 @@ func flagTable(flags []*pflag.Flag, width int) string {
 	set := pflag.NewFlagSet("", pflag.ContinueOnError)
 	set.SortFlags = false
 	for _, f := range flags {
-		set.AddFlag(f)
+		shown := *f
+		if f.Value.Type() == "bool" {
+			shown.Value = struct{ pflag.Value }{f.Value} // or the library would add [=true|false] to its name
+		}
+		set.AddFlag(&shown)
 	}
 	return set.FlagUsagesWrapped(width)
 }

@@ -39,16 +39,17 @@ func runsOf(content []byte, bits, n int) ([]byte, error) {
 }
 
 // skipDeltas returns what follows a list in the encoding DELTA_BINARY_PACKED, which may have n values of some bits.
-func skipDeltas(content []byte, n int, bits byte) (rest []byte, err error) {
+// Some writers omit the padding of its last miniblock. missing is the size of that in bytes.
+func skipDeltas(content []byte, n int, bits byte) (rest []byte, missing int, err error) {
 	const maxBlock = 1 << 16 // values, as in the library
 	w := thriftWalker{rest: content}
 	block, miniblocks, count := w.unsigned(), w.unsigned(), w.unsigned()
 	w.signed() // the first value
 	switch {
 	case count > uint64(n):
-		return nil, errManyValues
+		return nil, 0, errManyValues
 	case block > maxBlock || miniblocks == 0 || miniblocks > block:
-		return nil, errors.New("its blocks of deltas have an invalid size")
+		return nil, 0, errors.New("its blocks of deltas have an invalid size")
 	}
 	each := block / miniblocks
 	for done := uint64(1); done < count && w.err == nil; {
@@ -57,12 +58,14 @@ func skipDeltas(content []byte, n int, bits byte) (rest []byte, err error) {
 		w.skip(uint64(len(widths)))
 		for i := 0; i < len(widths) && done < count; i, done = i+1, done+each {
 			if widths[i] > bits {
-				return nil, fmt.Errorf("its deltas have %d bits, but at most %d are valid", widths[i], bits)
+				return nil, 0, fmt.Errorf("its deltas have %d bits, but at most %d are valid", widths[i], bits)
 			}
 			width := uint64(widths[i])
-			needed := (min(each, count-done)*width + 7) / 8 // the last one may lack its padding
-			w.skip(max(needed, min(each*width/8, uint64(len(w.rest)))))
+			needed, whole := (min(each, count-done)*width+7)/8, each*width/8
+			present := min(whole, uint64(len(w.rest)))
+			w.skip(max(needed, present))
+			missing += int(whole - present)
 		}
 	}
-	return w.rest, w.err
+	return w.rest, missing, w.err
 }

@@ -218,8 +218,13 @@ func (b *pageBuffers) decodeValues(
 		content = slices.Clip(content) // the library would let the last string extend into the spare capacity
 	case scheme == spec.Plain: // fastparquet appends eight zeros, which need not be a whole number of values
 		content = content[:min(int64(len(content)), (valueBits(t)*int64(n)+7)/8)]
-	case scheme == spec.DeltaBinaryPacked && t.Kind() == parquet.Int32:
-		return b.decodeDeltas32(n, content, reserve)
+	case scheme == spec.DeltaBinaryPacked:
+		if content, err = wholeDeltas(content, n); err != nil {
+			return values, err
+		}
+		if t.Kind() == parquet.Int32 {
+			return b.decodeDeltas32(n, content, reserve)
+		}
 	}
 	dst := content
 	if !decoder.CanDecodeInPlace() {
@@ -242,6 +247,16 @@ func (b *pageBuffers) decodeValues(
 	return values, nil
 }
 
+// wholeDeltas returns a list of at most n values in the encoding DELTA_BINARY_PACKED, with the padding that the library
+// needs.
+func wholeDeltas(content []byte, n int) ([]byte, error) {
+	_, missing, err := skipDeltas(content, n, 64)
+	if missing > 0 {
+		content = slices.Concat(content, make([]byte, missing))
+	}
+	return content, err
+}
+
 // decodeDeltas32 decodes n values of the type INT32. Their deltas should wrap around at 32 bits, but those of DuckDB
 // have up to 33. Sums of 64 bits have the right lower half in both cases.
 func (b *pageBuffers) decodeDeltas32(n int, content []byte, reserve func(int) error) (_ encoding.Values, err error) {
@@ -261,7 +276,7 @@ func (b *pageBuffers) decodeDeltas32(n int, content []byte, reserve func(int) er
 // checkCounts returns an error if the content of a page would decode to far more than n values.
 func checkCounts(t parquet.Type, scheme spec.Encoding, n int, content []byte, reserve func(more int) error) error {
 	switch scheme {
-	case spec.Plain:
+	case spec.Plain, spec.DeltaBinaryPacked: // wholeDeltas checks the latter
 		return nil
 	case spec.ByteStreamSplit: // the length of the page gives that of its streams, so padding would shift them
 		if 8*int64(len(content)) > valueBits(t)*int64(n) {
@@ -276,16 +291,13 @@ func checkCounts(t parquet.Type, scheme spec.Encoding, n int, content []byte, re
 		runs, err = runsOf(runs, 1, n)
 		binary.LittleEndian.PutUint32(content, uint32(len(runs))) // hides any further runs
 		return err
-	case spec.DeltaBinaryPacked:
-		_, err := skipDeltas(content, n, 64)
-		return err
 	case spec.DeltaLengthByteArray:
-		_, err := skipDeltas(content, n, 32)
+		_, _, err := skipDeltas(content, n, 32)
 		return err
 	case spec.DeltaByteArray: // each string may repeat the one before it
-		suffixes, err := skipDeltas(content, n, 32)
+		suffixes, _, err := skipDeltas(content, n, 32)
 		if err == nil {
-			_, err = skipDeltas(suffixes, n, 32)
+			_, _, err = skipDeltas(suffixes, n, 32)
 		}
 		if err != nil {
 			return err

@@ -86,7 +86,7 @@ var libraries = map[string][]string{
 	"gonum.org/v1/plot":                {"internal/launch/chart/"},
 	"codeberg.org/go-fonts/liberation": {"internal/launch/chart/"},
 	"golang.org/x/image":               {"internal/launch/chart/", "internal/data/picture/"},
-	"golang.org/x/text":                {"dataset/", "internal/data/", "internal/format/charset/"},
+	"golang.org/x/text":                {"dataset/", "internal/data/", "internal/format/charset/", "internal/format/unicode15/"},
 	"github.com/bep/imagemeta":         {"internal/data/picture/"},
 	"golang.org/x/sync":                {"dataset/", "internal/interop/transformers/", "cmd/dlnode/", "internal/data/", "internal/engine/", "internal/launch/", "infer/"},
 	"gonum.org/v1/gonum": {"gonumblas/", "internal/compute/confidence/", "internal/recipe/similarity.go",
