@@ -382,7 +382,7 @@ keras-tensorflow: build bin/.keras/installed ## the part of keras with TensorFlo
 		python/tests/test_table.py::test_preprocessing python/tests/test_tracing.py::test_a_step_in_tensorflow
 
 .PHONY: keras-ends
-keras-ends: build $(addprefix bin/.keras/keras-,$(KERAS_ENDS)) ## the part of keras with the oldest and the newest Keras
+keras-ends: build $(addprefix bin/.keras/keras-,$(KERAS_ENDS)) ## the part of keras with the oldest Keras
 	for keras in $(filter bin/%,$^); do \
 		KERAS_BACKEND=jax $(PYTEST) -o "pythonpath='$(CURDIR)/$$keras'" $(KERAS_END_TESTS) $(PYTESTFLAGS); \
 	done

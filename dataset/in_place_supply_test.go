@@ -109,7 +109,7 @@ func TestTrainingWarnsOfAValueOutsideTheSampleAlsoFromTheCache(t *testing.T) {
 	rows := parquetfile.ClickLog(0, 600)
 	rows[333][2] = "1e6"
 	spec := logSpec(writeTree(t, map[string][]byte{"a.parquet": parquetOf(t, rows)}))
-	env := Env{CacheDir: t.TempDir(), Fitted: PreprocessingOf(trained.Info()), sampleRows: 40}
+	env := Env{CacheDir: t.TempDir(), Fitted: PreprocessingOf(trained.Info()), sampleRows: 4} // of which line 333 is none
 	for range 2 {
 		var log bytes.Buffer
 		env.Log = slog.New(slog.NewTextHandler(&log, nil))

@@ -30,6 +30,10 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: "1.27"
+      - uses: actions/setup-python@v6 # as .python-version says
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       - name: Allow user namespaces, for the chaos test and Chromium's sandbox
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - if: matrix.stages != 'build test test-rest'

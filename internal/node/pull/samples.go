@@ -13,7 +13,10 @@ import (
 // faster than a network, also on samples that don't shrink.
 
 // Compress returns a part of a file as it is sent.
-func Compress(part []byte) []byte { return s2.Encode(nil, part) }
+func Compress(part []byte) []byte {
+	//lint:ignore SA1019 its successor MinLZ takes at most 8 MiB, and a loan may have more
+	return s2.Encode(nil, part)
+}
 
 // CompressedLimit returns the largest size in which a part of some bytes is sent.
 func CompressedLimit(length int) int64 { return int64(s2.MaxEncodedLen(length)) }
