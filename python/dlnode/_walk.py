@@ -28,6 +28,7 @@ _LIBRARIES = *_INSTALLED, os.path.dirname(__file__) + os.sep  # dlnode may run f
 _SCALARS = numbers.Number, np.generic, str, bytes, range, os.PathLike, type(None)
 _CODE = types.FunctionType, types.GeneratorType, type
 _LOCATIONS = "__doc__", "__firstlineno__"  # attributes of a class that an edit changes without any effect
+_ANNOTATIONS = "__annotate_func__", "__annotations_cache__", "__annotations__"  # the first leads to _LOCATIONS
 
 # The objects that a walk opens by its own rules. All others have only their attributes and their class.
 _CONTAINERS = dict, list, tuple, set, frozenset, collections.deque
@@ -89,7 +90,7 @@ class Walk:
                 yield from _of_code(thing.__qualname__, frame.f_code, dict(frame.f_locals), frame.f_globals)
         elif isinstance(thing, type):
             for base in (base for base in reversed(thing.__mro__) if not is_of_library(base)):
-                own = (pair for pair in vars(base).items() if pair[0] not in _LOCATIONS)
+                own = (pair for pair in vars(base).items() if pair[0] not in (*_LOCATIONS, *_ANNOTATIONS))
                 yield from ((f"{base.__name__}.{name}", _unwrapped(member)) for name, member in own)
         elif not isinstance(thing, (types.CodeType, types.ModuleType)):
             for name, value in list(getattr(thing, "__dict__", {}).items()):

@@ -17,7 +17,7 @@ import pytest
 import tensorflow as tf
 from common import fit, flat, floats, hash_of, regression, stack
 from dlnode._fingerprint import Files, changeable_values, fingerprint, names_in
-from dlnode._run import _workspace
+from dlnode._run import _rates, _workspace
 from dlnode.keras._data._reader import Reader
 from dlnode.keras._runs._identity import _chosen_state
 from keras import callbacks, layers
@@ -102,6 +102,28 @@ def test_a_schedule_that_is_only_rounded_differently_resumes(factor: float, runs
     interrupt(*program(0.01), dir=tmp_path)
     fit(*program(0.01 * factor), epochs=9, dir=tmp_path)
     assert count_runs(tmp_path) == runs
+
+
+def test_schedules_that_differ_only_in_their_small_rates_are_not_alike() -> None:
+    steps = np.arange(20_000)
+
+    def stages(last: int) -> Any:
+        return _rates.table(steps, np.array([0.1, 0.01, 1e-4, 1e-5])[np.searchsorted([4000, 8000, last], steps)])
+
+    def linear(length: int) -> Any:
+        return _rates.table(steps, np.maximum(1 - steps / length, 0))
+
+    assert _rates.are_alike(stages(12_000), stages(12_000))
+    assert not _rates.are_alike(stages(12_000), stages(18_000))
+    assert not _rates.are_alike(linear(10_000), linear(10_005))
+
+
+def test_the_line_of_a_class_with_annotations_is_no_part_of_its_fingerprint(tmp_path: Path) -> None:
+    def at_line(line: int) -> Any:
+        (path := tmp_path / "data.py").write_text("\n" * line + "class Data:\n    size: int = 1\n")
+        return fingerprint(runpy.run_path(str(path))["Data"]())
+
+    assert at_line(0) == at_line(3)
 
 
 def test_an_epoch_that_is_skipped_counts_for_the_order_of_later_ones() -> None:

@@ -119,7 +119,7 @@ def test_a_schedule_and_class_weights_are_parts_of_the_step() -> None:
         parts = Gate(), layers.Dense(3, "softmax")
         model = stack((3,), *parts, optimizer=optimizer, loss="sparse_categorical_crossentropy")
         x, y = floats(33, 3), np.arange(33) % 3  # the last batch has one sample
-        return model, {"x": x, "y": y, "batch_size": 16, "class_weight": {0: 3, 1: 0.5}}
+        return model, {"x": x, "y": y, "batch_size": 16, "class_weight": {0: 3, "1": 0.5}}
 
     assert_same_training(program)
 

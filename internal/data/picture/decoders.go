@@ -31,7 +31,7 @@ type decoder struct {
 }
 
 var decoders = map[string]*decoder{
-	"JPEG": {config: jpeg.DecodeConfig, stream: jpeg.Decode, fast: photo.Decode, density: func([]byte) int { return jpegPixelsPerByte }, repair: repairJPEG},
+	"JPEG": {config: jpegConfig, stream: jpeg.Decode, fast: photo.Decode, density: func([]byte) int { return jpegPixelsPerByte }, repair: repairJPEG},
 	"PNG":  {config: png.DecodeConfig, stream: png.Decode, density: pngDensity},
 	"GIF":  {config: gif.DecodeConfig, whole: decodeGIF, density: func([]byte) int { return 4096 }}, // a code of LZW
 	"BMP":  {config: bmpConfig, stream: decodeBMP, density: func([]byte) int { return 8 }},

@@ -36,12 +36,13 @@ def are_alike(one: float | Json, other: float | Json) -> bool:
     curves = [([0, *each["boundaries"]], [each["initial"], *each["values"]]) for each in (one, other)]
     (steps, rates), (other_steps, _) = curves
 
-    def error(at: Any) -> float:
-        return float(np.abs(np.subtract(*(np.interp(at, *curve) for curve in curves))).max())
+    def agree(at: Any, tolerance: float) -> bool:
+        own, others = (np.interp(at, *curve) for curve in curves)
+        return bool(np.allclose(own, others, rtol=tolerance, atol=_ROUNDING * max(rates)))
 
     # Rounding also moves corners, and a table is exact only at its own.
-    at_common, at_any = error(np.intersect1d(steps, other_steps)), error(np.union1d(steps, other_steps))
-    return bool(at_common <= _ROUNDING * max(rates) and at_any <= max(_RATE_TOLERANCES) * max(rates))
+    shared, either = np.intersect1d(steps, other_steps), np.union1d(steps, other_steps)
+    return agree(shared, 0) and agree(either, 2 * min(_RATE_TOLERANCES))
 
 
 def _corners(steps: Any, rates: Any, tolerances: Any) -> list[int]:

@@ -5,7 +5,7 @@ from typing import Any
 
 import keras
 
-from dlnode._refusals import Refusals
+from dlnode._refusals import Refusals, require
 from dlnode._run._options import Options, require_positive
 from dlnode.keras._arguments import Data, Epochs, Request, Sizing, limit
 from dlnode.keras._callbacks._roles import Callbacks
@@ -63,8 +63,15 @@ def fit(
         reading = Reading(validation_batch_size or batch_size, validation_steps, epochs, is_validation=True)
         validation = Data("validation_data", held_out, reading)
     schedule = Epochs(range(initial_epoch, epochs), steps_per_epoch, validation_freq)
+    with refusals.about("class_weight"):  # Keras 3.16 takes texts such as "1" for numbers
+        class_weight = class_weight and {_class_id(key): weight for key, weight in class_weight.items()}
     request = Request(model, training, validation, schedule, hooks, class_weight, options.same_data)
     verbosity = 1 if verbose == "auto" else int(verbose or 0)
     _overrides.refuse_own_evaluate(request, refusals)
     sizing = Sizing(options.machines, options.link, options.microbatch)
     return Fit(request, options.placement, sizing, verbosity).train(options.dir, refusals)
+
+
+def _class_id(key: Any) -> int:
+    require(not isinstance(key, str) or key.isdecimal(), "its keys must be class IDs")
+    return int(key)

@@ -484,8 +484,16 @@ def continue_with(epochs: EpochIterator, elements: Iterator[Any]) -> None:
     epochs._get_iterator = once
 
 
+def seed_first_epoch(epochs: EpochIterator) -> None:
+    """Give the sampler of a DataLoader the number of the first epoch, as Keras 3.16 does before it reads that."""
+    adapter = epochs.data_adapter
+    sampler: Any = getattr(getattr(adapter, "_dataloader", None), "sampler", None)
+    if hasattr(adapter, "_epoch") and hasattr(sampler, "set_epoch"):
+        sampler.set_epoch(adapter._epoch + 1)  # a reset precedes it
+
+
 def count_epoch(epochs: EpochIterator) -> None:
-    """Count an epoch that was not read. From Keras 3.16, the count seeds the order of a PyDataset's batches."""
+    """Count an epoch that was not read. From Keras 3.16, the count seeds the order of a PyDataset or a sampler."""
     if hasattr(epochs.data_adapter, "_epoch"):
         epochs.data_adapter._epoch += 1
 

@@ -110,3 +110,16 @@ def test_a_branch_in_python_is_refused() -> None:
     model.compile("sgd", lambda y, output: output.mean() if output.mean() > 0 else -output.mean())
     with pytest.raises(dlnode.keras.TranslationError, match=r"backend.py:\d+ `model.compile.*needs the value"):
         dlnode.keras.fit(model, *data(), verbose=0)
+
+
+def test_a_sampler_gets_the_epochs_that_keras_gives_it() -> None:
+    def program(fit: Callable[..., Any]) -> Any:
+        samples = torch.utils.data.TensorDataset(*map(torch.from_numpy, data()))
+        sampler = torch.utils.data.DistributedSampler(samples, num_replicas=1, rank=0)
+        sampler.set_epoch(7)  # as an earlier fit may have left it
+        model = keras.Sequential([keras.Input((6, 6, 2)), layers.Flatten(), Scale(), layers.Dense(1)])
+        model.compile(keras.optimizers.SGD(0.01), "mse")
+        loader = torch.utils.data.DataLoader(samples, 7, sampler=sampler)
+        return model, fit(model, loader, epochs=2, shuffle=False, verbose=0)
+
+    compare(program)

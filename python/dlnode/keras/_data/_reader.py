@@ -103,6 +103,7 @@ class Reader:
         if self.is_indexed and not (is_plain and x.num_batches is None):
             probed = self._probe_by_index(count if is_plain else 2, is_building)
         else:
+            _private.seed_first_epoch(self.iterator)
             elements = _private.iterate(self.iterator)
             probed = list(itertools.islice(_first_copied(elements, count), count))
             is_repeatable = hasattr(x, "cardinality") and not _tf_data.runs_python(x)
@@ -138,7 +139,7 @@ class Reader:
         if self.is_indexed:
             self.x.on_epoch_begin()
             self.x.on_epoch_end()
-            _private.count_epoch(self.iterator)
+        _private.count_epoch(self.iterator)
 
     def abandon_epoch(self) -> None:
         """End the running epoch early, with its hook."""
