@@ -122,14 +122,16 @@ def record_shardings(model: Any) -> None:
 def jax_hlo(traced: Any) -> bytes:
     """Return the HLO of a traced function.
 
-    By default, JAX 0.12 would pass large constants as parameters, and expand erfc without its name.
+    By default, JAX 0.12 would pass large constants as parameters. It would also expand two functions itself: erfc
+    without its name, and erf_inv, which draws normal numbers, with other constants than stored runs have.
     """
     modules = "config", "interpreters.mlir", "lib.mlir.dialects"
     config, mlir, dialects = (importlib.import_module(f"jax._src.{name}") for name in modules)
     limit = getattr(config, "embedded_constants_max_bytes", None)
-    erfc = importlib.import_module("jax").lax.erfc_p, lambda _, x, **__: [dialects.chlo.erfc(x)]
+    lax, chlo = importlib.import_module("jax").lax, dialects.chlo
+    rules = (lax.erfc_p, lambda _, x, **__: [chlo.erfc(x)]), (lax.erf_inv_p, lambda _, x, **__: [chlo.erf_inv(x)])
     with contextlib.nullcontext() if limit is None else limit(-1):
-        lowered = traced.lower(_private_parameters=mlir.LoweringParameters(override_lowering_rules=(erfc,)))
+        lowered = traced.lower(_private_parameters=mlir.LoweringParameters(override_lowering_rules=rules))
         return bytes(lowered.compiler_ir("hlo").as_serialized_hlo_module_proto())
 
 
