@@ -28,7 +28,7 @@ _LIBRARIES = *_INSTALLED, os.path.dirname(__file__) + os.sep  # dlnode may run f
 _SCALARS = numbers.Number, np.generic, str, bytes, range, os.PathLike, type(None)
 _CODE = types.FunctionType, types.GeneratorType, type
 _LOCATIONS = "__doc__", "__firstlineno__"  # attributes of a class that an edit changes without any effect
-_ANNOTATIONS = "__annotate_func__", "__annotations_cache__", "__annotations__"  # the first leads to _LOCATIONS
+_ANNOTATIONS = "__annotate_func__", "__annotations_cache__", "__annotations__"  # they expose a class's line number
 
 # The objects that a walk opens by its own rules. All others have only their attributes and their class.
 _CONTAINERS = dict, list, tuple, set, frozenset, collections.deque

@@ -23,7 +23,7 @@ def without_origins(function: Json) -> Json:
 def constants(function: Json) -> set[str]:
     """Return the values of each constant of a function and its bodies, apart from a scalar 0 or 1.
 
-    A whole number counts without its type, since releases of Keras differ in that of the batch size.
+    A whole number counts without its type, since releases of Keras give the batch size different types.
     """
     found: set[str] = set()
     for op in function["ops"]:

@@ -40,7 +40,7 @@ def are_alike(one: float | Json, other: float | Json) -> bool:
         own, others = (np.interp(at, *curve) for curve in curves)
         return bool(np.allclose(own, others, rtol=tolerance, atol=_ROUNDING * max(rates)))
 
-    # Rounding also moves corners, and a table is exact only at its own.
+    # Rounding can also move the boundaries, and a table is exact only at its own boundaries.
     shared, either = np.intersect1d(steps, other_steps), np.union1d(steps, other_steps)
     return agree(shared, 0) and agree(either, 2 * min(_RATE_TOLERANCES))
 

@@ -485,11 +485,11 @@ def continue_with(epochs: EpochIterator, elements: Iterator[Any]) -> None:
 
 
 def seed_first_epoch(epochs: EpochIterator) -> None:
-    """Give the sampler of a DataLoader the number of the first epoch, as Keras 3.16 does before it reads that."""
+    """Give the sampler of a DataLoader the number of the first epoch, as Keras 3.16 does when it begins."""
     adapter = epochs.data_adapter
     sampler: Any = getattr(getattr(adapter, "_dataloader", None), "sampler", None)
     if hasattr(adapter, "_epoch") and hasattr(sampler, "set_epoch"):
-        sampler.set_epoch(adapter._epoch + 1)  # a reset precedes it
+        sampler.set_epoch(adapter._epoch + 1)  # Keras counts its reset before the first epoch too
 
 
 def count_epoch(epochs: EpochIterator) -> None:

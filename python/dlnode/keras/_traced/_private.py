@@ -157,7 +157,7 @@ def draw_seed(seed: Any) -> Any:
 def intercepted_conditions(replacement: Callable[..., Any]) -> Iterator[None]:
     """Intercept the function behind keras.ops.cond, under both of its names."""
     backend = importlib.import_module("keras.src.backend")
-    operations = getattr(backend, "ops", backend)  # Keras 3.16 has moved them
+    operations = getattr(backend, "ops", backend)  # Keras 3.16 has moved its operations into ops
     with intercepted(operations.core, "cond", replacement), intercepted(operations, "cond", replacement):
         yield
 
