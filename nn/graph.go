@@ -96,8 +96,8 @@ func (b *builder) isOnlyReader(name string) bool {
 }
 
 // sharesPass reports whether a layer should extend the stage of its input, although it names that input. Within a
-// stage, a batch normalization is fused with its neighbors, and gradients are not copied. That saves passes over
-// memory, which bound a microbatch on several threads.
+// stage, a batch normalization is fused with its neighbors, a ReLU overwrites a merge, and gradients are not copied.
+// That saves passes over memory, which bound a microbatch on several threads.
 //
 // Other layers begin a stage, since some of their fusions would change the bits of stored runs.
 func (b *builder) sharesPass(l LayerSpec) bool {
@@ -108,7 +108,8 @@ func (b *builder) sharesPass(l LayerSpec) bool {
 	case *Conv2D, *ZeroPadding2D:
 		return followsNorm
 	case *Activation:
-		return followsNorm && norm.endWith(l.Function, activations[l.Function])
+		isAfterMerge := b.last() == nil && b.reusable
+		return l.Function == "relu" && isAfterMerge || followsNorm && norm.endWith(l.Function, activations[l.Function])
 	}
 	return false
 }

@@ -234,6 +234,8 @@ type elementwise struct {
 	how      combine
 	padded   []timeAxis // of the operands; nil if it makes no difference
 
+	overwritten int // the source whose output becomes the result, or -1: see sum_in_place.go
+
 	y []float32
 
 	// Scratch buffers of the same size, valid during a call.
@@ -259,11 +261,13 @@ func combined(how combine, shapes [][]int, padded []timeAxis) (merger, []int, er
 		return nil, nil, err
 	}
 	width, err := volumeUpTo(maxSequence, shape)
-	return elementwise{operands: ops, width: width, how: how, padded: padded}, shape, err
+	return elementwise{operands: ops, width: width, how: how, padded: padded, overwritten: -1}, shape, err
 }
 
 func (e elementwise) bind(mem *arena, maxBatch int) mergeOp {
-	mem.output(maxBatch * e.width)
+	if e.overwritten < 0 {
+		mem.output(maxBatch * e.width)
+	}
 	mem.share(e.borrow(nil, mem.fill.of(maxBatch*e.width)))
 	return &e
 }
@@ -302,8 +306,12 @@ func (e *elementwise) forward(w *Workspace, sources []*stageOp) []float32 {
 	if e.operands[0].middle == 1 { // it may be packed
 		size = len(sources[0].y)
 	}
-	y := w.output(size)
-	e.y = y
+	if e.overwritten < 0 {
+		e.y = w.output(size)
+	} else {
+		e.y = sources[e.overwritten].y
+	}
+	y := e.y
 	e.borrow(w.work, size)
 	if e.gates() {
 		w.apply2(kernel.MulRows, y, sources[0].y, sources[1].y)

@@ -125,6 +125,7 @@ func (b *builder) finished(spec Spec, target Target, named []namedLayer) (*Model
 	if err := b.checkKerasMasks(); err != nil {
 		return nil, err
 	}
+	b.m.planSumsInPlace()
 	b.measure()
 	b.account()
 	b.m.sharesPrefixes, b.m.fuses = b.canSharePrefixes(), b.canFuse()
