@@ -116,6 +116,7 @@ func (c *Conv2D) linear(b *builder, axes int) (conv, error) {
 
 // convolve appends a convolution with the given output shape.
 func (b *builder) convolve(p conv, shape []int) error {
+	p.groups = p.sampleGroups(b)
 	return b.push(operation{
 		plan: p, name: b.kind + " without an activation", shape: shape, reusable: true, ownGradient: true,
 		flops: int64(p.shape.OH*p.shape.OW) * (2*int64(p.kernel.Len) + int64(p.bias.Len)),
@@ -143,12 +144,13 @@ type conv struct {
 	frozen bool
 
 	winograd bool // see conv_method.go
+	groups   sampleGroups
 
 	fusedNorms
 	x, y []float32
 
-	weights, weightsGrad []float32 // during a pass, in the form that it needs
-	biasGrad             []float32 // during a backward pass
+	weights         []float32 // during a forward pass, in the form that it needs
+	transformedGrad []float32 // during a backward pass: the gradient of a group in Winograd's form
 }
 
 // convOf returns the convolution with the given kernel size and the window geometry of a pooling. For a 1×1 kernel the image is
@@ -167,7 +169,7 @@ func convOut(g kernel.Conv) int { return g.OH * g.OW * g.F }
 
 func (c conv) bind(mem *arena, maxBatch int) op {
 	mem.output(maxBatch * convOut(c.shape))
-	mem.share(c.weightsRoom())
+	mem.share(c.room(maxBatch))
 	return &c
 }
 
@@ -245,7 +247,7 @@ func (c conv) readsAtOnce(maxBatch int) int {
 	return convIn(c.shape)
 }
 
-// backward: dW and db are accumulated sequentially over the pixels of all samples.
+// backward: see conv_backward.go.
 func (c *conv) backward(w *Workspace, dy []float32) []float32 {
 	some := w.n // the direct weight gradient of small samples is faster for all at once
 	if c.together() == 1 || c.winograd {
@@ -263,7 +265,7 @@ func (c *conv) samplesPerPass(w *Workspace) int {
 	return some
 }
 
-// convBack is the backward pass of a convolution, for a few samples at a time. It implements [gradientSteps].
+// convBack is the backward pass of a convolution, for a few samples at a time.
 type convBack struct {
 	*conv
 	pooled *pooledConv // nil if there is no pooling
@@ -276,53 +278,75 @@ type convBack struct {
 	d         []float32 // their gradient at the convolution's output
 }
 
-// run returns dx. room is as in weightsRoom.
+// run returns dx. room is as in conv.room.
 func (c convBack) run(w *Workspace, some int, room []float32) []float32 {
-	in, out := convIn(c.shape), convOut(c.shape)
 	c.turned = c.prepareBackward(w, room)
 	if c.inner {
-		c.dx = w.otherGrad(w.n * in)
-	}
-	if c.inner && !c.frozen && c.pooled == nil && c.splitsInHalves(w) { // a pooling would need d of the whole batch
-		c.begin(w, w.n)
-		inHalves(w, c.together(), c)
-		c.before.addGradients(&w.scratch, c.dx, c.x[:w.n*in])
-		c.learned(w)
-		return c.dx
+		c.dx = w.otherGrad(w.n * convIn(c.shape))
 	}
 	if c.hasFewPixels(w) && c.pooled == nil { // the product transposes the weights in its cache
 		c.turned = nil
 	} else if c.inner {
 		c.turn(&w.scratch, c.turned, c.kernel.of(w.params))
 	}
+	if d, suits := c.groups.division(w, c.cost()); suits {
+		divide(w, d, c.groups.count, c, nil, nil, convBack.wholeGroups)
+		c.before.addGradients(&w.scratch, c.dx, c.x[:len(c.dx)])
+	} else {
+		c.stepByStep(w, some)
+	}
+	c.learned(w)
+	return c.dx
+}
+
+// wholeGroups runs all steps for the groups of a part.
+func (c convBack) wholeGroups(p part) {
+	if c.pooled != nil && c.pooled.learnsInBands() {
+		c.pooled.learnInBands(p, c.dy, c.groups.first(p.lo), c.groups.first(p.hi))
+		return
+	}
+	last := c.groups.first(p.hi)
+	for c.first = c.groups.first(p.lo); c.first < last; {
+		end := c.groups.pieceAt(c.first, min(c.first+c.together(), last)).hi
+		c.begin(p, end)
+		c.prepare(c.first, end)
+		if c.inner {
+			c.propagate(p, c.first, end)
+		}
+		c.learn(p, end)
+		c.first = end
+	}
+}
+
+// stepByStep takes some samples at a time, and lets all threads share each step for them.
+func (c convBack) stepByStep(w *Workspace, some int) {
+	in, out := convIn(c.shape), convOut(c.shape)
 	for ; c.first < w.n; c.first += some {
 		end := min(c.first+some, w.n)
 		n := end - c.first
-		c.begin(w, end)
+		c.begin(w.whole(), end)
 		d := c.division(w, n)
 		if !c.inner {
 			d = w.scratch.Dynamic(kernel.PassCost(n * out))
 		}
 		divide(w, d, n, c, nil, nil, convBack.samples)
 		if !c.frozen {
-			c.learn(&w.scratch, c.first, end)
+			c.learn(w.whole(), end)
 		}
 		if c.inner {
 			c.before.addGradients(&w.scratch, c.dx[:end*in], c.x[:end*in])
 		}
 	}
-	c.learned(w)
-	return c.dx
 }
 
 // begin gets the buffers for the samples from c.first to end.
-func (c *convBack) begin(w *Workspace, end int) {
+func (c *convBack) begin(p part, end int) {
 	if out := convOut(c.shape); c.pooled == nil {
 		c.d = rows(c.dy, c.first, end, out)
 	} else {
-		c.d = w.buffer(workBuffer, w.work[:c.pooled.buffer()], (end-c.first)*out)
+		c.d = p.buffer(workBuffer, p.w.work[:c.pooled.buffer()], (end-c.first)*out)
 	}
-	c.convInput = c.recompute(w, rows(c.x, c.first, end, convIn(c.shape)), c.frozen)
+	c.convInput = c.recompute(p, rows(c.x, c.first, end, convIn(c.shape)), c.frozen)
 }
 
 // samples computes d, read and dx.
@@ -332,7 +356,7 @@ func (c convBack) samples(p part) {
 		some = p.hi - p.lo
 	}
 	for i := c.first + p.lo; i < c.first+p.hi; i += some {
-		c.prepare(p, i, i+some)
+		c.prepare(i, i+some)
 		if c.inner {
 			c.propagate(p, i, i+some)
 		}
@@ -344,7 +368,7 @@ func (c convBack) gradient(lo, hi int) []float32 {
 	return rows(c.d, lo-c.first, hi-c.first, convOut(c.shape))
 }
 
-func (c convBack) prepare(_ part, lo, hi int) {
+func (c convBack) prepare(lo, hi int) {
 	if c.pooled != nil {
 		for i := lo; i < hi; i++ {
 			from := row(c.pooled.from, i, poolOut(c.pooled.pool))
@@ -373,16 +397,14 @@ func (c convBack) propagate(p part, lo, hi int) {
 	c.before.back(p, lo*in, dx, c.activations((lo-c.first)*in, len(dx)), rows(c.x, lo, hi, in))
 }
 
-func (c convBack) learn(s *kernel.Scratch, lo, hi int) {
-	read := rows(c.read, lo-c.first, hi-c.first, convIn(c.shape))
-	c.addGradient(s, kernel.Convs{Conv: c.shape, N: hi - lo}, read, c.gradient(lo, hi), lo > 0)
-}
-
-// beginHalf gives the thread its own form of the weights, which is faster than reading the other thread's.
-func (c convBack) beginHalf(p part) gradientSteps {
-	c.turned = p.buffer(workBuffer, c.turned, len(c.turned))
-	c.turn(p.s, c.turned, c.kernel.of(p.w.params))
-	return c
+// learn adds the samples from c.first to end.
+func (c convBack) learn(p part, end int) {
+	for lo := c.first; lo < end; {
+		piece := c.groups.pieceAt(lo, end)
+		read := rows(c.read, lo-c.first, piece.hi-c.first, convIn(c.shape))
+		c.addGradient(p, piece, kernel.Convs{Conv: c.shape, N: piece.hi - lo}, read, c.gradient(lo, piece.hi))
+		lo = piece.hi
+	}
 }
 
 // pooledConv is a convolution fused with the max pooling after it. The convolution's output, which may be much larger than the
@@ -414,7 +436,7 @@ func (c pooledConv) bind(mem *arena, maxBatch int) op {
 	if c.divides() {
 		c.rows = min(g.OH, max(1, bandFloats/(g.SH*g.W*g.C)))
 	}
-	mem.share(c.buffer() + c.weightsRoom())
+	mem.share(c.buffer() + c.room(maxBatch))
 	return &c
 }
 
@@ -504,21 +526,31 @@ func (c *pooledConv) gradient(dy []float32, i int) []float32 {
 }
 
 func (c *pooledConv) backward(w *Workspace, dy []float32) []float32 {
-	in := convIn(c.shape)
-	if some := c.samplesPerPass(w); c.inner || c.winograd || some > 1 {
+	if some := c.samplesPerPass(w); !c.learnsInBands() || some > 1 {
 		return convBack{conv: &c.conv, pooled: c, dy: dy}.run(w, some, w.work[c.buffer():])
 	}
 	c.prepareBackward(w, w.work[c.buffer():])
-	for i := 0; i < w.n && !c.frozen; i++ { // without dx, a single thread needs only a band at a time
-		x, d, from := row(c.x, i, in), c.gradient(dy, i), row(c.from, i, poolOut(c.pool))
-		for at := 0; at < c.pool.OH; at += c.rows {
-			b := c.band(at, c.rows)
-			m := w.work[:convOut(b.conv)]
-			b.pool.MaxGrad(d[b.y0:b.y1], from[b.y0:b.y1], m)
-			read := c.input(part{w: w, s: &w.scratch}, x[b.x0:b.x1])
-			c.addGradient(&w.scratch, kernel.Convs{Conv: b.conv, N: 1}, read, m, i+at > 0)
-		}
+	if !c.frozen {
+		c.learnInBands(w.whole(), dy, 0, w.n)
 	}
 	c.learned(w)
 	return nil
+}
+
+// learnsInBands reports whether a thread needs only a band of the gradient at a time, which it does without dx.
+func (c *pooledConv) learnsInBands() bool { return !c.inner && !c.winograd }
+
+// learnInBands adds samples lo to hi, which are whole groups, to the gradient.
+func (c *pooledConv) learnInBands(p part, dy []float32, lo, hi int) {
+	for i := lo; i < hi; i++ {
+		x, d, from := row(c.x, i, convIn(c.shape)), c.gradient(dy, i), row(c.from, i, poolOut(c.pool))
+		piece := c.groups.pieceAt(i, i+1)
+		for at := 0; at < c.pool.OH; at += c.rows {
+			b := c.band(at, c.rows)
+			m := p.work(convOut(b.conv))
+			b.pool.MaxGrad(d[b.y0:b.y1], from[b.y0:b.y1], m)
+			c.addGradient(p, piece, kernel.Convs{Conv: b.conv, N: 1}, c.input(p, x[b.x0:b.x1]), m)
+			piece.continues = true
+		}
+	}
 }

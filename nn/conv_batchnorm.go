@@ -26,7 +26,7 @@ type convInput struct {
 }
 
 // recompute returns the convInput for a chunk x. It is valid until the next call, and complete after fill.
-func (b *fusedNorms) recompute(w *Workspace, x []float32, frozen bool) convInput {
+func (b *fusedNorms) recompute(p part, x []float32, frozen bool) convInput {
 	n := len(x)
 	switch {
 	case frozen:
@@ -34,10 +34,10 @@ func (b *fusedNorms) recompute(w *Workspace, x []float32, frozen bool) convInput
 	case b.before == nil:
 		return convInput{read: x}
 	case b.before.end.ofInput:
-		both := w.buffer(readBuffer, w.read, lines(n)+n)
+		both := p.buffer(readBuffer, p.w.read, lines(n)+n)
 		return convInput{both[:n], both[lines(n):]}
 	default:
-		read := w.buffer(readBuffer, w.read, n)
+		read := p.buffer(readBuffer, p.w.read, n)
 		return convInput{read, read}
 	}
 }

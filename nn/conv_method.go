@@ -59,14 +59,28 @@ func (c *conv) convolve(p part, g kernel.Convs, x, y []float32) {
 	}
 }
 
+// sampleGroups returns the groups in which the backward pass sums the gradient.
+func (c *conv) sampleGroups(b *builder) sampleGroups {
+	floats := convIn(c.shape) + convOut(c.shape)
+	if c.winograd {
+		return b.sampleGroups(c.kernel, floats, kernel.Winograd{Conv: c.shape}.Tiles(), leastGroupTiles)
+	}
+	return b.sampleGroups(c.kernel, floats, c.shape.OH*c.shape.OW, leastGroupPixels)
+}
+
+// room returns the scratch memory that prepareForward and prepareBackward need.
+func (c *conv) room(maxBatch int) int {
+	return lines(c.weightsRoom()) + c.groups.room(maxBatch, c.kernel, c.bias)
+}
+
 // prepareBackward sets the gradients for addGradient, and returns the room for turn.
 func (c *conv) prepareBackward(w *Workspace, room []float32) (turned []float32) {
 	if !c.frozen {
-		c.weightsGrad, c.biasGrad = c.kernel.of(w.grads), c.bias.orNil(w.grads)
+		c.groups.begin(w, room[lines(c.weightsRoom()):], c.kernel, c.bias)
 	}
 	switch n := (kernel.Winograd{Conv: c.shape}).FilterLen(); {
 	case c.winograd:
-		c.weightsGrad = room[n:][:n]
+		c.transformedGrad = room[n:][:n]
 		return room[:n]
 	case c.inner:
 		return room[:c.kernel.Len]
@@ -91,26 +105,24 @@ func (c *conv) inputGrad(s *kernel.Scratch, g kernel.Convs, dy, turned, dx []flo
 	}
 }
 
-// addGradient computes the gradient of the parameters, or adds to it if more, from x and from d, the gradient of the
-// output.
-func (c *conv) addGradient(s *kernel.Scratch, g kernel.Convs, x, d []float32, more bool) {
-	if c.winograd {
-		kernel.Winograd(g).WeightGrad(s, x, d, c.weightsGrad, more)
-	} else {
-		g.WeightGrad(s, x, d, c.weightsGrad, more)
+// addGradient adds a piece to the gradient of its group, given x and d, the gradient of the output. One thread must add
+// all pieces of the group.
+func (c *conv) addGradient(p part, piece groupPiece, g kernel.Convs, x, d []float32) {
+	piece.learnBias(p.s, d)
+	if !c.winograd {
+		g.WeightGrad(p.s, x, d, piece.kernel, piece.continues)
+		return
 	}
-	if c.biasGrad != nil {
-		s.SumRows(c.biasGrad, d, more)
+	transformed := p.buffer(filterBuffer, c.transformedGrad, len(c.transformedGrad))
+	kernel.Winograd(g).WeightGrad(p.s, x, d, transformed, piece.continues)
+	if piece.ends {
+		kernel.Winograd(g).FilterGrad(p.s, piece.kernel, transformed)
 	}
 }
 
 // learned completes the gradient of the parameters after the last call of addGradient.
 func (c *conv) learned(w *Workspace) {
-	if c.frozen {
-		return
+	if !c.frozen {
+		c.groups.finish(w, c.kernel, c.bias)
 	}
-	if c.winograd {
-		kernel.Winograd{Conv: c.shape}.FilterGrad(&w.scratch, c.kernel.of(w.grads), c.weightsGrad)
-	}
-	w.final(c.kernel)
 }

@@ -92,6 +92,7 @@ func (c *Conv2DTranspose) add(b *builder) error {
 			return err
 		}
 	}
+	t.groups = b.sampleGroups(t.kernel, convIn(g)+convOut(g), h*w, leastGroupPixels)
 	err = b.push(operation{
 		plan: t, name: "conv2d_transpose without an activation", shape: []int{g.H, g.W, g.C}, reusable: true, ownGradient: true,
 		flops: 2*int64(h*w)*int64(t.kernel.Len) + int64(g.H*g.W)*int64(t.bias.Len),
@@ -129,19 +130,23 @@ type transposedConv struct {
 	bias   Tensor // Len 0: there is none
 	inner  bool   // see builder.inner
 	frozen bool
+	groups sampleGroups
 
 	x, y []float32
 }
 
 func (t transposedConv) bind(mem *arena, maxBatch int) op {
 	t.y = mem.take(maxBatch * convIn(t.shape))
-	mem.share(t.kernel.Len)
+	mem.share(max(t.kernel.Len, t.groups.room(maxBatch, t.kernel, t.bias)))
 	return &t
 }
 
 // division returns how the samples are split among threads.
-func (t *transposedConv) division(w *Workspace) kernel.Division {
-	return w.bySamples(w.n, kernel.ProductCost(t.shape.OH, t.shape.OW, t.kernel.Len))
+func (t *transposedConv) division(w *Workspace) kernel.Division { return w.bySamples(w.n, t.cost()) }
+
+// cost estimates the time for one sample, of the forward pass or of one of the two gradients.
+func (t *transposedConv) cost() kernel.Cost {
+	return kernel.ProductCost(t.shape.OH, t.shape.OW, t.kernel.Len)
 }
 
 func (t *transposedConv) forward(w *Workspace, x []float32) []float32 {
@@ -159,22 +164,51 @@ func (t *transposedConv) forward(w *Workspace, x []float32) []float32 {
 	return t.y[:w.n*convIn(t.shape)]
 }
 
-// backward: dW and db are accumulated sequentially over the pixels of all samples, and dx is the convolution of dy.
+// backward: dx is the convolution of dy. For the other gradients, see conv_backward.go.
 func (t *transposedConv) backward(w *Workspace, dy []float32) (dx []float32) {
 	if t.inner {
 		dx = w.otherGrad(w.n * convOut(t.shape))
-		divide(w, t.division(w), w.n, t, dx, dy, func(t *transposedConv, p part) {
-			for i := p.lo; i < p.hi; i++ {
-				t.shape.Forward(p.s, row(p.src, i, convIn(t.shape)), t.kernel.of(p.w.params), nil, false, row(p.dst, i, convOut(t.shape)))
-			}
-		})
 	}
 	if !t.frozen {
-		kernel.Convs{Conv: t.shape, N: w.n}.WeightGrad(&w.scratch, dy, t.x, t.kernel.of(w.grads), false)
-		if t.bias.Len > 0 {
-			w.scratch.SumRows(t.bias.of(w.grads), dy, false)
-		}
-		w.final(t.kernel)
+		t.groups.begin(w, w.work, t.kernel, t.bias)
+	}
+	if d, suits := t.groups.division(w, t.cost()); suits {
+		divide(w, d, t.groups.count, t, dx, dy, (*transposedConv).wholeGroups)
+	} else {
+		divide(w, t.division(w), w.n, t, dx, dy, (*transposedConv).propagate)
+		t.learn(&w.scratch, dy, 0, w.n)
+	}
+	if !t.frozen {
+		t.groups.finish(w, t.kernel, t.bias)
 	}
 	return dx
+}
+
+// wholeGroups computes all gradients for the groups of a part.
+func (t *transposedConv) wholeGroups(p part) {
+	samples := p
+	for group := p.lo; group < p.hi; group++ {
+		samples.lo, samples.hi = t.groups.first(group), t.groups.first(group+1)
+		t.propagate(samples)
+		t.learn(p.s, p.src, samples.lo, samples.hi)
+	}
+}
+
+// propagate computes dx for the samples of a part, if it is needed.
+func (t *transposedConv) propagate(p part) {
+	for i := p.lo; i < p.hi && t.inner; i++ {
+		dy, dx := row(p.src, i, convIn(t.shape)), row(p.dst, i, convOut(t.shape))
+		t.shape.Forward(p.s, dy, t.kernel.of(p.w.params), nil, false, dx)
+	}
+}
+
+// learn adds samples lo to hi to the gradients of their groups, unless the weights are frozen.
+func (t *transposedConv) learn(s *kernel.Scratch, dy []float32, lo, hi int) {
+	for lo < hi && !t.frozen {
+		piece := t.groups.pieceAt(lo, hi)
+		x, d := rows(t.x, lo, piece.hi, convOut(t.shape)), rows(dy, lo, piece.hi, convIn(t.shape))
+		kernel.Convs{Conv: t.shape, N: piece.hi - lo}.WeightGrad(s, d, x, piece.kernel, piece.continues)
+		piece.learnBias(s, d)
+		lo = piece.hi
+	}
 }

@@ -162,6 +162,7 @@ func (c *DepthwiseConv2D) filters(b *builder, axes int, name string) (p depthwis
 
 // filter appends a depthwise convolution with the given output shape.
 func (b *builder) filter(p depthwise, shape []int) error {
+	p.groups = b.sampleGroups(p.kernel, p.in()+p.out(), p.shape.OH*p.shape.OW, leastDepthwiseGroupPixels)
 	return b.push(operation{
 		plan: p, name: b.kind + " without an activation", shape: shape, reusable: true, ownGradient: true,
 		flops: int64(p.shape.OH*p.shape.OW) * (2*int64(p.kernel.Len) + int64(p.bias.Len)),
@@ -178,6 +179,7 @@ type depthwise struct {
 	bias   Tensor // Len 0: there is none
 	inner  bool   // see builder.inner
 	frozen bool
+	groups sampleGroups
 
 	fusedNorms
 	x, y []float32
@@ -188,6 +190,7 @@ func (d *depthwise) out() int { return d.shape.OH * d.shape.OW * d.shape.C * d.s
 
 func (d depthwise) bind(mem *arena, maxBatch int) op {
 	mem.output(maxBatch * d.out())
+	mem.share(d.groups.room(maxBatch, d.kernel, d.bias))
 	return &d
 }
 
@@ -195,7 +198,7 @@ func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 	d.x, d.y = x, w.output(w.n*d.out())
 	d.after.begin(w)
 	division := w.scratch.Dynamic(kernel.Cost(w.n) * d.shape.Cost())
-	if d.splitsInHalves(w) {
+	if w.splitsInHalves(d.shape.Cost(), d.in()+d.out()) {
 		division = division.Coarse()
 	}
 	divide(w, division, w.n, d, d.y, x, func(d *depthwise, p part) {
@@ -214,91 +217,93 @@ func (d *depthwise) forward(w *Workspace, x []float32) []float32 {
 	return d.y
 }
 
-func (d *depthwise) splitsInHalves(w *Workspace) bool {
-	return w.splitsInHalves(d.shape.Cost(), d.in()+d.out())
-}
-
 func (d depthwise) readsAtOnce(int) int { return d.in() }
 
-// backward: dW and db are accumulated sequentially over the pixels of all samples: see [gradientSteps].
+// backward: see conv_backward.go.
 func (d *depthwise) backward(w *Workspace, dy []float32) []float32 {
-	in, b := d.in(), depthwiseBack{depthwise: d, dy: dy}
+	b := depthwiseBack{depthwise: d, dy: dy}
 	if d.inner {
-		b.dx = w.otherGrad(w.n * in)
+		b.dx = w.otherGrad(w.n * d.in())
 	}
 	if !d.frozen {
-		b.dw = d.kernel.of(w.grads)
+		d.groups.begin(w, w.work, d.kernel, d.bias)
 	}
-	some, isHalved := w.samplesPerPass(d.shape.Cost(), in+d.out()), d.inner && !d.frozen && d.splitsInHalves(w)
-	if isHalved {
-		some = w.n
-	}
-	for ; b.first < w.n; b.first += some {
-		end := min(b.first+some, w.n)
-		n := end - b.first
-		b.convInput = d.recompute(w, rows(d.x, b.first, end, in), d.frozen)
-		if isHalved {
-			inHalves(w, 1, b)
-		} else {
-			divide(w, w.scratch.Dynamic(kernel.Cost(n)*d.shape.Cost()), n, b, nil, nil, depthwiseBack.samples)
-			b.learn(&w.scratch, b.first, end)
-		}
-		if d.inner {
-			d.before.addGradients(&w.scratch, b.dx[:end*in], d.x[:end*in])
-		}
+	if division, suits := d.groups.division(w, d.shape.Cost()); suits {
+		divide(w, division, d.groups.count, b, nil, nil, depthwiseBack.wholeGroups)
+		d.before.addGradients(&w.scratch, b.dx, d.x[:len(b.dx)])
+	} else {
+		b.stepByStep(w)
 	}
 	if !d.frozen {
-		if d.bias.Len > 0 {
-			w.scratch.SumRows(d.bias.of(w.grads), dy, false)
-		}
-		w.final(d.kernel)
+		d.groups.finish(w, d.kernel, d.bias)
 	}
 	return b.dx
 }
 
-// depthwiseBack is the backward pass of a few samples at a time. It implements [gradientSteps].
+// depthwiseBack is the backward pass of a few samples at a time.
 type depthwiseBack struct {
 	*depthwise
 	dy []float32
 	dx []float32 // nil if no operation before this one needs dx
-	dw []float32 // nil if the weights are frozen
 
 	convInput     // of the current samples
 	first     int // index of the first of them
 }
 
-// samples computes all but the weight gradient.
-func (d depthwiseBack) samples(p part) {
-	for i := d.first + p.lo; i < d.first+p.hi; i++ {
-		d.prepare(p, i, i+1)
+// wholeGroups runs all steps for the groups of a part.
+func (d depthwiseBack) wholeGroups(p part) {
+	for d.first = d.groups.first(p.lo); d.first < d.groups.first(p.hi); d.first++ {
+		d.convInput = d.recompute(p, row(d.x, d.first, d.in()), d.frozen)
+		d.sample(p, d.first)
+		d.learn(p.s, d.first+1)
+	}
+}
+
+// stepByStep takes some samples at a time, and lets all threads share each step for them.
+func (d depthwiseBack) stepByStep(w *Workspace) {
+	in := d.in()
+	for some := w.samplesPerPass(d.shape.Cost(), in+d.out()); d.first < w.n; d.first += some {
+		end := min(d.first+some, w.n)
+		n := end - d.first
+		d.convInput = d.recompute(w.whole(), rows(d.x, d.first, end, in), d.frozen)
+		divide(w, w.scratch.Dynamic(kernel.Cost(n)*d.shape.Cost()), n, d, nil, nil, depthwiseBack.samples)
+		if !d.frozen {
+			d.learn(&w.scratch, end)
+		}
 		if d.inner {
-			d.propagate(p, i, i+1)
+			d.before.addGradients(&w.scratch, d.dx[:end*in], d.x[:end*in])
 		}
 	}
 }
 
-func (d depthwiseBack) prepare(_ part, lo, hi int) {
-	g, y := rows(d.dy, lo, hi, d.out()), rows(d.y, lo, hi, d.out())
+func (d depthwiseBack) samples(p part) {
+	for i := p.lo; i < p.hi; i++ {
+		d.sample(p, d.first+i)
+	}
+}
+
+// sample prepares and propagates sample i.
+func (d depthwiseBack) sample(p part, i int) {
+	in, g, y := d.in(), row(d.dy, i, d.out()), row(d.y, i, d.out())
 	d.after.inputGrad(g, y)
 	if d.relu {
 		kernel.ReLUGrad(g, g, y)
 	}
-	d.fill(d.before, (lo-d.first)*d.in(), rows(d.x, lo, hi, d.in()))
-}
-
-func (d depthwiseBack) propagate(p part, lo, hi int) {
-	in := d.in()
-	for i := lo; i < hi; i++ {
+	d.fill(d.before, (i-d.first)*in, row(d.x, i, in))
+	if d.inner {
 		dx := row(d.dx, i, in)
-		d.shape.InputGrad(p.s, row(d.dy, i, d.out()), d.kernel.of(p.w.params), dx)
+		d.shape.InputGrad(p.s, g, d.kernel.of(p.w.params), dx)
 		d.before.back(p, i*in, dx, d.activations((i-d.first)*in, in), row(d.x, i, in))
 	}
 }
 
-func (d depthwiseBack) learn(s *kernel.Scratch, lo, hi int) {
-	if !d.frozen {
-		d.shape.WeightGrad(s, rows(d.read, lo-d.first, hi-d.first, d.in()), rows(d.dy, lo, hi, d.out()), d.dw, lo > 0)
+// learn adds the samples from d.first to end.
+func (d depthwiseBack) learn(s *kernel.Scratch, end int) {
+	for lo := d.first; lo < end; {
+		piece := d.groups.pieceAt(lo, end)
+		read, g := rows(d.read, lo-d.first, piece.hi-d.first, d.in()), rows(d.dy, lo, piece.hi, d.out())
+		d.shape.WeightGrad(s, read, g, piece.kernel, piece.continues)
+		piece.learnBias(s, g)
+		lo = piece.hi
 	}
 }
-
-func (d depthwiseBack) beginHalf(part) gradientSteps { return d }

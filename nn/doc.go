@@ -48,8 +48,8 @@
 //     batch. Every element of a matrix product is one sequential chain of fused multiply-adds along the shared axis. The order
 //     of a sum over a row depends only on the row's length. The exception is batch normalization in training, which uses the
 //     statistics of its microbatch.
-//   - The gradient of a batch is summed over its samples in order. A microbatch is therefore the unit of work. The gradients of
-//     several microbatches are summed exactly, outside this package.
+//   - The gradient of a batch is summed over its samples in a fixed order. A microbatch is therefore the unit of work.
+//     The gradients of several microbatches are summed exactly, outside this package.
 //   - Random numbers are counter-based: they depend on where they are used, not on how many were drawn before. Dropout of
 //     element j of sample id in layer l at step t is decided by word j of the stream (seed, Dropout, t, id, l). Initial weights
 //     come from the stream (seed, Init, tensor).
@@ -61,6 +61,9 @@
 // In training, a workspace can run operations on the idle threads of a team (parallel.go). An operation is split by its results:
 // samples, rows or attention heads. A sum over samples, such as a weight gradient, is split by its elements, and each thread reads
 // all samples. So the order of operations of each element does not depend on the number of threads.
+//
+// Convolutions and batch normalizations of large samples sum fixed groups of samples first, so that each thread reads
+// only its own (conv_backward.go, batchnorm_samples.go).
 //
 // # Axes and branches
 //
@@ -167,7 +170,8 @@
 //	metric*, perplexity.go, decision.go     metrics; the threshold of a classifier
 //	workspace.go, parallel.go, progress.go  a forward and backward pass; its threads; how far it is
 //	capacity.go, output_memory.go           the memory of a pass
-//	gradient_buffers.go, recompute.go       reusing that memory; gradient checkpointing
+//	gradient_buffers.go, sum_in_place.go    reusing that memory
+//	recompute.go                            gradient checkpointing
 //	packing.go, prefix.go, unread.go        rows that are skipped: padding, shared prefixes, rows without a label
 //	fuse.go                                 several microbatches in one pass
 //	decoder.go, recurrent_state.go          generation, one token at a time

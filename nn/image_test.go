@@ -95,6 +95,7 @@ func TestAPooledConvolutionKeepsWhatThePoolingLeaves(t *testing.T) {
 		t.Errorf("the summary says that %d values are kept of a sample, want %d", kept, want)
 	}
 	once := int64(34*34*128 + 2*36*64*128) // output of the third convolution for one sample, its transformed weights and their gradient
+	once += 8 * (9*64*128 + 128)           // the gradients of its groups of two samples
 	const samples = 16
 	got, want := int64(m.NewWorkspace(samples).Bytes()/4), samples*(2*pooled+rest+gradients)+once
 	if got < want || got > want+want/100 {

@@ -50,6 +50,9 @@ func TestPackingChangesNoResult(t *testing.T) {
 		"one reads all":   {[]LayerSpec{NewConcat([]LayerSpec{mean}, []LayerSpec{&GlobalMaxPooling1D{}})}, false},
 	} {
 		spec := maskedSpec(c.layers...)
+		if name == "convolution" { // later versions sum its gradient in another order than version 3
+			spec.Numerics = numerics.ChainedConvolution.Last()
+		}
 		packed := mustBuild(t, spec, []int{words}, Target{Len: 2})
 		spec.Numerics = numerics.V3
 		padded := mustBuild(t, spec, []int{words}, Target{Len: 2})

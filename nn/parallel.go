@@ -15,6 +15,9 @@ type part struct {
 	dst, src []float32 // of all items
 }
 
+// whole returns the part with which the goroutine of the workspace computes. Other threads may share its kernels.
+func (w *Workspace) whole() part { return part{w: w, s: &w.scratch} }
+
 // divide calls do for parts that cover n items, and returns when all are done. Without idle threads there is one part. do must not
 // capture variables, which would allocate a closure: it gets its arguments in o.
 func divide[O any](w *Workspace, d kernel.Division, n int, o O, dst, src []float32, do func(O, part)) {
@@ -49,6 +52,13 @@ func (w *Workspace) bySamples(n int, each kernel.Cost) kernel.Division {
 	return w.scratch.Dynamic(cost)
 }
 
+// splitsInHalves reports whether two threads should each keep one half of the batch, given the cost and the floats of
+// a sample. Reading a small batch from the cache of the other thread takes about as long as computing with it.
+func (w *Workspace) splitsInHalves(each kernel.Cost, floats int) bool {
+	fits := w.n/2*floats <= kernel.CachedFloats
+	return fits && w.n%2 == 0 && w.scratch.Threads(kernel.Cost(w.n)*each) == 2
+}
+
 // rows returns the part's items of x [n, width].
 func (p part) rows(x []float32, width int) []float32 { return rows(x, p.lo, p.hi, width) }
 
@@ -64,9 +74,10 @@ func (p part) cancelled() bool { return p.own() && p.w.cancelled() }
 
 // The buffers of a thread: see [kernel.Scratch.Room].
 const (
-	workBuffer  = iota // in place of Workspace.work
-	readBuffer         // of Workspace.read
-	blockBuffer        // of batchNorm.block
+	workBuffer   = iota // in place of Workspace.work
+	readBuffer          // of Workspace.read
+	blockBuffer         // of batchNorm.block
+	filterBuffer        // of conv.transformedGrad
 )
 
 // buffer returns a buffer of n floats for the duration of the part: the workspace's preallocated one, or else the thread's.

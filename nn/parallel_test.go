@@ -61,7 +61,7 @@ func outputsAndGradient(t *testing.T, layers []LayerSpec, samples int, team kern
 
 func TestThreadsChangeNoBitOfConvolutions(t *testing.T) {
 	t.Parallel()
-	for _, samples := range []int{4, 7} { // two threads keep a half of an even batch each
+	for _, samples := range []int{4, 7} {
 		_, want := outputsAndGradient(t, convolutions(), samples, nil)
 		for _, threads := range []int{2, 5} {
 			_, got := outputsAndGradient(t, convolutions(), samples, make(backwardTeam, threads))

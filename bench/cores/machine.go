@@ -74,7 +74,7 @@ func (m *machine) Run(_ *kernel.Scratch, threads, parts int, do func(s *kernel.S
 }
 
 var dividers = regexp.MustCompile(
-	`bench/cores\.|\.([Ss]hare\w*|Dynamic|[Tt]hreads|splitsInHalves|divide|pass|apply2?|inPieces)(\[|$)`,
+	`bench/cores\.|\.([Ss]hare\w*|Dynamic|[Tt]hreads|splitsInHalves|division|divide|pass|apply2?|inPieces)(\[|$)`,
 )
 
 // caller returns the name of the function that has begun the current loop.

@@ -53,6 +53,9 @@ const CachedFloats = 1 << 21
 // weights.
 func Static(threads int) Division { return Division{threads, 1} }
 
+// Threads returns the number of threads that share the loop.
+func (d Division) Threads() int { return max(1, d.threads) }
+
 // Divides reports whether a loop over n items has several parts.
 func (d Division) Divides(n int) bool { return d.threads > 1 && n > 1 }
 
@@ -222,7 +225,7 @@ func Patch(m, n, threads, i int) (i0, i1, j0, j1 int) {
 }
 
 // Rooms is the number of buffers that a Scratch has for its callers.
-const Rooms = 3
+const Rooms = 4
 
 // Room returns n elements of one of the buffers that no kernel uses. It grows as needed, and its contents are undefined.
 func (s *Scratch) Room(which, n int) []float32 { return grow(&s.rooms[which], n) }

@@ -40,19 +40,21 @@ func (g Winograd) tiles() (down, across int) {
 	return (g.OH + tileSide - 1) / tileSide, (g.OW + tileSide - 1) / tileSide
 }
 
+// Tiles returns the number of tiles of a sample.
+func (g Winograd) Tiles() int {
+	down, across := g.tiles()
+	return down * across
+}
+
 // blockTiles is about how many tiles are transformed and multiplied at a time: enough to pay for reading u, and few enough for the caches.
 func (g Winograd) blockTiles() int { return min(max(g.C+g.F, 96)*3/8, 144) }
 
 // Together returns how many samples a layer should pass to one call.
-func (g Winograd) Together() int {
-	down, across := g.tiles()
-	return max(1, g.blockTiles()/(down*across))
-}
+func (g Winograd) Together() int { return max(1, g.blockTiles()/g.Tiles()) }
 
 // Cost is that of a sample: forwards, or for one of its gradients.
 func (g Winograd) Cost() Cost {
-	down, across := g.tiles()
-	return ProductCost(points*down*across, g.C, g.F) + PassCost(points*down*across*(g.C+g.F))
+	return ProductCost(points*g.Tiles(), g.C, g.F) + PassCost(points*g.Tiles()*(g.C+g.F))
 }
 
 // apart returns the distance between the 36 matrices of n elements: an odd number of cache lines, so that they don't evict each other.

@@ -57,6 +57,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/engine/traced", "AnOlderRunKeepsItsWindows", "UnguardedGradients"},
 	{"internal/compute/program/divide", "EachVersionKeepsItsPlans", "StoredActivations"},
 	{"nn", "TheSumsOfSamplesAgree", "ChainedNormalization"},
+	{"nn", "TheGradientsOfGroupsAgree", "ChainedConvolution"},
 	{"job", "RunsOfVersion8", "IncompleteLiterals TaggedFieldsOnly"},
 	{"dataset", "CopiesOfAnImage", "ImagesByPath"},
 	{"internal/data/tabular", "AFieldIsEncoded", "ImputedCheckboxes"},
