@@ -54,9 +54,12 @@ def data(x: Any, y: Any, is_fed: bool) -> dict[str, Any]:
     return {"x": endless(x, y), "steps_per_epoch": steps, "validation_data": endless(x, y), "validation_steps": steps}
 
 
+def assert_near(got: Any, wanted: Any) -> None:
+    assert np.linalg.norm(got - wanted) < 1e-3 * np.linalg.norm(wanted)
+
+
 def assert_moved_alike(model: Any, peer: Any, start: Any) -> None:
-    moved = np.linalg.norm(flat(peer.weights) - start)
-    assert np.linalg.norm(flat(model.weights) - flat(peer.weights)) < 1e-3 * moved
+    assert_near(flat(model.weights) - start, flat(peer.weights) - start)
 
 
 @pytest.mark.parametrize(("loss", "is_fed"), [("mse", False), ("mse", True), (own_mse, False), (own_mse, True)])
@@ -68,13 +71,15 @@ def test_full_updates_are_those_of_a_large_batch_with_a_scaled_rate(loss: Any, i
             return schedule(MACHINES * update) * (1 + (factor - 1) * ops.cast(update + 1, "float32") / 50)
 
     x, y = samples(3 * MACHINES * BATCH)
-    model = network(optimizers.AdamW(schedule, weight_decay=0.5, global_clipnorm=0.3), loss)
+    model = network(optimizers.AdamW(schedule, 0.5, beta_2=0.99, global_clipnorm=0.3), loss)
     start = flat(model.weights)
     history = fit(model, **data(x, y, is_fed), epochs=2, **FAST_LINK).history
-    peer = network(optimizers.AdamW(Scaled(), weight_decay=0.5 * factor, global_clipnorm=0.3), loss)
+    peer = network(optimizers.AdamW(Scaled(), 0.5 * factor, beta_2=0.99**MACHINES, global_clipnorm=0.3), loss)
     wanted = peer.fit(x, y, MACHINES * BATCH, 2, verbose=0, validation_data=(x, y), shuffle=False).history
     assert_moved_alike(model, peer, start)
     assert flat([model.optimizer.iterations]) == 18
+    assert model.optimizer.beta_2 == 0.99
+    assert_near(flat(model.optimizer._velocities), flat(peer.optimizer._velocities))
     for key, values in wanted.items():
         np.testing.assert_allclose(history[key], values, rtol=1e-4, err_msg=key)
 

@@ -5,14 +5,18 @@ All front ends follow these rules.
 """
 
 import math
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from typing import Any
 
 from dlnode._json import Json
 
 # The updates during which the factor of the rate grows from 1. SGD's larger factor needs longer.
 _WARMUP = 50
 _WARMUP_OF_SGD = 250
+
+# Adam is unstable if its second moment forgets about as fast as its first.
+_LEAST_BETA_2 = 0.95
 
 
 @dataclass(frozen=True)
@@ -34,6 +38,10 @@ class Pooling:
         """Return the value with which a moving average forgets as much for each sample."""
         return momentum**self.batches
 
+    def beta_2(self, beta: Any, maximum: Callable[..., Any] = max, minimum: Callable[..., Any] = min) -> Any:
+        """Return the decay of Adam's second moment, which would otherwise remember the first large gradients longer."""
+        return maximum(self.momentum(beta), minimum(beta, _LEAST_BETA_2))
+
     def describe(self, plan: Json, are_sgd: Iterable[bool]) -> str:
         """Say what a plan changes in a program with some optimizers."""
         size, steps = plan["batch"]["global"], plan.get("sync", {}).get("local_steps", 0)
@@ -48,7 +56,7 @@ class Pooling:
         sentences = [
             f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
             f"The learning rate is {' or '.join(factors)}",
-            "Schedules, weight decay and batch normalization keep their pace in samples",
+            "Schedules, weight decay, batch normalization and Adam's second moment keep their pace in samples",
         ]
         if steps:
             sentences.append("Gradients are rounded to 4 bits to suit link=, which is 1Gbit by default")

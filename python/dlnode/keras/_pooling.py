@@ -11,6 +11,11 @@ def is_sgd(optimizer: Any) -> bool:
     return isinstance(optimizer, keras.optimizers.SGD)
 
 
-def weight_decay(pooling: Pooling, optimizer: Any) -> float | None:
-    decay: float | None = optimizer.weight_decay
-    return decay and pooling.weight_decay(decay, is_sgd(optimizer))
+def settings(pooling: Pooling, optimizer: Any) -> dict[str, float]:
+    """Return the attributes that an optimizer has during a pooled update, apart from its rate and its average."""
+    changed = {}
+    if optimizer.weight_decay:
+        changed["weight_decay"] = pooling.weight_decay(optimizer.weight_decay, is_sgd(optimizer))
+    if isinstance(optimizer, keras.optimizers.Adam | keras.optimizers.Lamb) and isinstance(optimizer.beta_2, float):
+        changed["beta_2"] = pooling.beta_2(optimizer.beta_2)
+    return changed

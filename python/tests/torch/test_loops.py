@@ -222,6 +222,30 @@ def test_machines_pool_whole_batches_as_ddp_does(capsys: Any) -> None:
     assert "each update pools the gradients of 3 batches of 8 samples" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(("beta_2", "pooled"), [(0.99, 0.99**3), (0.97, 0.95), (0.9, 0.9)])
+@pytest.mark.parametrize("is_cycled", [False, True], ids=["constant", "cycled"])
+def test_with_machines_adam_forgets_as_much_for_each_sample(beta_2: float, pooled: float, is_cycled: bool) -> None:
+    seed()
+    model, data = nn.Linear(6, 3), batches(3)
+    optimizer = optim.AdamW(model.parameters(), betas=(0.8, beta_2))
+    scheduler = optim.lr_scheduler.OneCycleLR(optimizer, 0.1, total_steps=20) if is_cycled else None
+    loss = sum(nn.functional.cross_entropy(model(x), y) for x, y in data) / 3
+    [gradient] = torch.autograd.grad(loss, model.weight)
+
+    def step(batch: Any) -> None:
+        optimizer.zero_grad()
+        nn.functional.cross_entropy(model(batch[0]), batch[1]).backward()
+        optimizer.step()
+        if scheduler:
+            scheduler.step()
+
+    with Cluster(machines=3, link="100Gbit") as cluster:
+        list(cluster.train(step, data))
+    squares = optimizer.state[model.weight]["exp_avg_sq"]
+    torch.testing.assert_close(squares / (1 - pooled), gradient**2, rtol=1e-3, atol=1e-8)
+    assert optimizer.param_groups[0]["betas"][1] == beta_2
+
+
 def test_machines_refuse_accumulation() -> None:
     seed()
     own = trainer()

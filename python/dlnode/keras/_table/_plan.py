@@ -8,7 +8,7 @@ from dlnode._json import Json
 from dlnode._refusals import Refusals, require
 from dlnode._run._pooling import Pooling
 from dlnode.keras._arguments import Sizing
-from dlnode.keras._pooling import is_sgd, weight_decay
+from dlnode.keras._pooling import is_sgd, settings
 from dlnode.keras._table._questions import ask
 
 if TYPE_CHECKING:
@@ -41,8 +41,7 @@ def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directo
         return answer
     answer["batch"]["rate_factor"] = pooling.rate_factor(is_sgd(t.optimizer))
     answer["batch"]["rate_warmup"] = pooling.warmup(is_sgd(t.optimizer))
-    if decay := weight_decay(pooling, t.optimizer):
-        job["optimizer"] = {kind: fields | {"weight_decay": decay} for kind, fields in job["optimizer"].items()}
+    job["optimizer"] = {kind: fields | settings(pooling, t.optimizer) for kind, fields in job["optimizer"].items()}
     return answer
 
 

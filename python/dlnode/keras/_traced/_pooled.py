@@ -17,7 +17,7 @@ from dlnode._graph._functions import POOL_SCOPE
 from dlnode._refusals import require
 from dlnode._run._pooling import Pooling
 from dlnode.keras._objects import describe
-from dlnode.keras._pooling import is_sgd, weight_decay
+from dlnode.keras._pooling import is_sgd, settings
 from dlnode.keras._private import all_layers
 from dlnode.keras._traced import _private
 from dlnode.keras._traced._step import Backend, Logs
@@ -107,7 +107,7 @@ class _Updates:
         average = self._average_settings(optimizer) if optimizer.use_ema else {}
         self.running.append(optimizer)
         try:
-            with _changed(optimizer, weight_decay=weight_decay(pooling, optimizer), **average):
+            with _changed(optimizer, **settings(pooling, optimizer), **average):
                 yield
         finally:
             self.running.pop()

@@ -5,6 +5,7 @@ with DDP. Clipping and the optimizer then see that mean.
 """
 
 import contextlib
+import functools
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
@@ -124,6 +125,10 @@ class Optimizers:
         if group.get("decoupled_weight_decay", isinstance(optimizer, torch.optim.AdamW)) and group["weight_decay"]:
             decay = settings.get("weight_decay", group["weight_decay"])
             settings["weight_decay"] = pooling.weight_decay(decay, is_sgd)
+        if isinstance(optimizer, torch.optim.Adam):  # as AdamW is
+            beta_1, beta_2 = settings.get("betas", group["betas"])
+            traced = (functools.partial(_numbers.compute, choice) for choice in (torch.maximum, torch.minimum))
+            settings["betas"] = beta_1, pooling.beta_2(beta_2, *(traced if torch.is_tensor(beta_2) else ()))
         return settings | {"lr": settings.get("lr", group["lr"]) * factor}
 
     def _mean(self, setting: Any) -> Any:
