@@ -63,6 +63,12 @@ func (n *node) isCheap() bool {
 
 func copyVector(dst, x, _, _ []byte) { copy(dst, x) }
 
+// bitsOfFloats is the Bitcast of float32, which gives all NaNs the same bits.
+func bitsOfFloats(dst, x, _, _ []byte) {
+	copy(dst, x)
+	canonicalizers[program.Float32](dst, nil, nil, nil)
+}
+
 // A table has the forms for which package kernel has a function with the bits of package plain.
 type table map[form]vectorFunc
 
@@ -149,6 +155,7 @@ func (t table) addConversions() {
 	t[form{program.Convert, program.Float32, program.Uint32, 0}] = unary(kernel.ToUint32)
 	for _, from := range []program.Type{program.Int32, program.Uint32} {
 		t[form{program.Bitcast, from, program.Float32, 0}] = copyVector
+		t[form{program.Bitcast, program.Float32, from, 0}] = bitsOfFloats
 		for _, to := range []program.Type{program.Int32, program.Uint32} {
 			t[form{program.Bitcast, from, to, 0}] = copyVector
 			t[form{program.Convert, from, to, 0}] = copyVector
