@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/dlnode/dlnode/bench/cores"
 	"github.com/dlnode/dlnode/bench/internal/harness"
@@ -33,7 +32,7 @@ func (m *model) measureGain(ctx context.Context, s side, rounds int) (string, er
 		return "", err
 	}
 	c := cores.Config{Cores: []int{m.cores}, Machines: m.machines, Checkpoints: s.checkpoints}
-	c.Rounds, c.Duration = rounds, 2*time.Second
+	c.Rounds, c.Duration = rounds, cores.UsualDuration
 	if keepShare(j, m.machines) { // that spares the work of the other machines
 		c.Machines = 1
 	}

@@ -121,7 +121,9 @@ func (k *kerasComparer) compareFed(ctx context.Context, one, many side) error {
 	k.note("%v.", k.client)
 
 	if k.hasBaseline() {
-		w, err := k.feed(ctx, fedTrial{k.oneModel().copies(1), k.client, k.program, fitOptions{}, one.job, false})
+		alone := k.oneModel().copies(1)
+		alone.share = k.share // a smaller share has longer pauses, after which the caches are colder
+		w, err := k.feed(ctx, fedTrial{alone, k.client, k.program, fitOptions{}, one.job, false})
 		if err != nil {
 			return fmt.Errorf("one machine: %w", err)
 		}

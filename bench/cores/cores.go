@@ -32,7 +32,7 @@ var Command = harness.Command[Result]{
 		harness.List(flags, &c.Cores, "cores", "8,16,64", "`numbers` of cores", harness.Positive)
 		harness.Count(flags, &c.Units, "units", 1, "`number` of microbatches that the node computes")
 		harness.Count(flags, &c.Rounds, "rounds", 3, "`number` of repetitions, of which the shortest time counts")
-		flags.DurationVar(&c.Duration, "duration", 2*time.Second, "minimum duration of the repetitions on real threads")
+		flags.DurationVar(&c.Duration, "duration", UsualDuration, "minimum duration of the repetitions")
 		flags.StringVar(&c.Checkpoints, "checkpoints", "", "for a job with a feed, the `directory` that has feed/")
 		return func(ctx context.Context, env *harness.Env) (Result, error) {
 			j, err := job.Load(env.Args[0])
@@ -44,13 +44,16 @@ var Command = harness.Command[Result]{
 	},
 }
 
+// UsualDuration outlasts most bursts of load by other guests of a host, which would change an estimate by a fifth.
+const UsualDuration = 6 * time.Second
+
 // Config says what Measure times.
 type Config struct {
 	Cores       []int
 	Units       int           // of work, that the machine computes in a step
 	Machines    int           // if not 0, Units is the largest share that one among so many gets
 	Rounds      int           // repetitions
-	Duration    time.Duration // for which real threads repeat the microbatches at least
+	Duration    time.Duration // for which the microbatches are repeated at least
 	Checkpoints string        // the directory that has the first batches of a feed, in feed/
 }
 

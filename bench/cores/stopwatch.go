@@ -112,7 +112,7 @@ func (s *stopwatch) addMicrobatches(ctx context.Context, rows []Row) error {
 			add(&rows[i], rows[i].Cores/threads, k*s.Units/threads, (k+1)*s.Units/threads)
 		}
 	}
-	phases, err := s.phases(trials)
+	phases, err := s.phases(trials, s.Duration)
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (s *stopwatch) addUpdate(rows []Row) error {
 	for _, row := range rows {
 		trials = append(trials, trial{row.Cores, update})
 	}
-	phases, err := s.phases(trials)
+	phases, err := s.phases(trials, 0)
 	if err != nil {
 		return err
 	}
@@ -149,15 +149,15 @@ type trial struct {
 	phase func(*step.Solo) error
 }
 
-// phases times some trials, in turns.
-func (s *stopwatch) phases(trials []trial) (phases []Phase, err error) {
+// phases times some trials, in turns, for at least some time.
+func (s *stopwatch) phases(trials []trial, least time.Duration) (phases []Phase, err error) {
 	run, machines := s.runs[0], make([]*machine, len(trials))
 	defer step.ShareWith(run, nil)
 	for i, t := range trials {
 		machines[i] = newMachine(t.cores)
 		defer machines[i].close()
 	}
-	for round := range 1 + s.Rounds {
+	for round, start := 0, time.Now(); round <= s.Rounds || time.Since(start) < least; round++ {
 		for i, m := range machines {
 			if round == 0 && trials[i].cores == 1 { // a team shares small loops only after a large one
 				continue
