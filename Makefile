@@ -313,6 +313,7 @@ sim: ## simulated clusters under random failures: SEEDS=2000
 # EPOCHS=0 as many epochs as last longer than the faults. LOCAL_STEPS above 0 gives the job a sync section.
 # CHAOS_JOB=log trains a sharded, sparse job with periods from a bucket, which has faults too.
 # CHAOS_JOB=synchronized trains a job whose steps have exchanges.
+# CHAOS_JOB=pooled trains a job that pools quantized gradients of whole batches, as machines= does.
 SEED ?= 1
 FAULTS ?= 500
 EVERY ?= 2500ms

@@ -27,7 +27,7 @@ var (
 	only    = flag.String("kinds", "", "kinds of faults, comma-separated (default all that work here)")
 	epochs  = flag.Int("epochs", 0, "number of epochs; 0 trains long enough to outlast the script")
 	local   = flag.Int("local-steps", 0, "local steps per round; 0 omits the job's sync section")
-	kind    = flag.String("job", "images", "images, synchronized (exchanges), or log (shards, a sparse table, periods)")
+	kind    = flag.String("job", "images", "images, synchronized (exchanges), pooled, or log (shards, periods)")
 	standby = flag.Bool("standby", false, "let nodes go on standby")
 	program = flag.String("program", "../../../bin/dlnode", "path of the dlnode binary to test")
 	dir     = flag.String("dir", "", "directory for the files of the run (default a temporary one, deleted if the run was correct)")
@@ -80,8 +80,10 @@ func config(t *testing.T) Config {
 		cfg.Job = Log()
 	case *kind == "synchronized" && *local == 0:
 		cfg.Job.Synchronized = true
+	case *kind == "pooled" && *local == 0:
+		cfg.Job.IsPooled = true
 	case *kind != "images":
-		t.Fatalf("-job %s: want images, or without -local-steps log or synchronized", *kind)
+		t.Fatalf("-job %s: want images, or without -local-steps log, synchronized or pooled", *kind)
 	case realdata.Has(realdata.MNIST):
 		cfg.Job = MNIST()
 		cfg.Env = []string{"DLNODE_DATA=" + realdata.MNISTCache(t)}

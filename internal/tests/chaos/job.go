@@ -16,6 +16,7 @@ type Job struct {
 
 	LocalSteps   int  // of sync; 0 is a job without
 	Synchronized bool // the model has a synchronized batch normalization, and so its steps have exchanges
+	IsPooled     bool // each microbatch is the batch of a step, and an update pools their quantized gradients
 }
 
 // MNIST is the job on handwritten digits.
@@ -84,7 +85,15 @@ func (j Job) Steps() int {
 	if j.IsLog {
 		return dayRows / logBatch
 	}
-	return (j.Samples + globalBatch - 1) / globalBatch
+	return (j.Samples + j.batch() - 1) / j.batch()
+}
+
+// batch returns the samples of a full step, unless the job is a log.
+func (j Job) batch() int {
+	if j.IsPooled {
+		return microbatch
+	}
+	return globalBatch
 }
 
 // epochsFor returns a number of epochs that lasts longer than d at a rate of steps per second.
@@ -104,7 +113,10 @@ func (j Job) yaml() string {
 	if j.Synchronized {
 		norm = "  - batch_normalization: {synchronized: true}\n"
 	}
-	sync := ""
+	sync, pooled := "", ""
+	if j.IsPooled {
+		sync, pooled = "definitions: keras\nsync: {local_steps: 1}\n", fmt.Sprint(", pooled: ", j.Micro())
+	}
 	if j.LocalSteps > 0 {
 		sync = fmt.Sprintf("sync: {virtual_workers: %d, local_steps: %d}\n", virtualWorkers, j.LocalSteps)
 	}
@@ -119,9 +131,9 @@ loss: sparse_categorical_crossentropy
 metrics: [accuracy]
 optimizer:
   adam: {learning_rate: 0.001}
-batch: {global: %d, microbatch: %d}
+batch: {global: %d, microbatch: %d%s}
 epochs: %d
 validation: {split: 0.1}
 checkpoint: {every_steps: 100, keep: 3}
-`, j.Data, flatten, norm, globalBatch, microbatch, j.Epochs) + sync
+`, j.Data, flatten, norm, j.batch(), microbatch, pooled, j.Epochs) + sync
 }
