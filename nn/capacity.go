@@ -58,7 +58,8 @@ func (m *Model) SelectiveWorkspaceBytes(maxBatch, length int) int {
 }
 
 // Bytes returns the workspace's memory use in bytes for a full batch without padding; masked timesteps need almost none. It excludes
-// the packing and band buffers and the outputs of an inference workspace, which are allocated on first use.
+// the packing and band buffers, the buffers of other threads, and the outputs of an inference workspace, which are
+// allocated on first use.
 func (w *Workspace) Bytes() int {
 	blank := w.m.newWorkspace(w.maxBatch/w.m.texts, w.predicts, nil)
 	if w.blocked != nil {

@@ -116,7 +116,7 @@ func (c *Conv2D) linear(b *builder, axes int) (conv, error) {
 
 // convolve appends a convolution with the given output shape.
 func (b *builder) convolve(p conv, shape []int) error {
-	p.groups = p.sampleGroups(b)
+	p.sampleGroups = p.groupSamples(b)
 	return b.push(operation{
 		plan: p, name: b.kind + " without an activation", shape: shape, reusable: true, ownGradient: true,
 		flops: int64(p.shape.OH*p.shape.OW) * (2*int64(p.kernel.Len) + int64(p.bias.Len)),
@@ -144,7 +144,8 @@ type conv struct {
 	frozen bool
 
 	winograd bool // see conv_method.go
-	groups   sampleGroups
+
+	sampleGroups sampleGroups
 
 	fusedNorms
 	x, y []float32
@@ -169,7 +170,7 @@ func convOut(g kernel.Conv) int { return g.OH * g.OW * g.F }
 
 func (c conv) bind(mem *arena, maxBatch int) op {
 	mem.output(maxBatch * convOut(c.shape))
-	mem.share(c.room(maxBatch))
+	mem.share(c.room(mem, maxBatch))
 	return &c
 }
 
@@ -289,8 +290,8 @@ func (c convBack) run(w *Workspace, some int, room []float32) []float32 {
 	} else if c.inner {
 		c.turn(&w.scratch, c.turned, c.kernel.of(w.params))
 	}
-	if d, suits := c.groups.division(w, c.cost()); suits {
-		divide(w, d, c.groups.count, c, nil, nil, convBack.wholeGroups)
+	if d, suits := c.sampleGroups.division(w, c.cost()); suits {
+		divide(w, d, c.sampleGroups.count, c, nil, nil, convBack.wholeGroups)
 		c.before.addGradients(&w.scratch, c.dx, c.x[:len(c.dx)])
 	} else {
 		c.stepByStep(w, some)
@@ -302,12 +303,12 @@ func (c convBack) run(w *Workspace, some int, room []float32) []float32 {
 // wholeGroups runs all steps for the groups of a part.
 func (c convBack) wholeGroups(p part) {
 	if c.pooled != nil && c.pooled.learnsInBands() {
-		c.pooled.learnInBands(p, c.dy, c.groups.first(p.lo), c.groups.first(p.hi))
+		c.pooled.learnInBands(p, c.dy, c.sampleGroups.first(p.lo), c.sampleGroups.first(p.hi))
 		return
 	}
-	last := c.groups.first(p.hi)
-	for c.first = c.groups.first(p.lo); c.first < last; {
-		end := c.groups.pieceAt(c.first, min(c.first+c.together(), last)).hi
+	last := c.sampleGroups.first(p.hi)
+	for c.first = c.sampleGroups.first(p.lo); c.first < last; {
+		end := c.sampleGroups.pieceAt(c.first, min(c.first+c.together(), last)).hi
 		c.begin(p, end)
 		c.prepare(c.first, end)
 		if c.inner {
@@ -400,7 +401,7 @@ func (c convBack) propagate(p part, lo, hi int) {
 // learn adds the samples from c.first to end.
 func (c convBack) learn(p part, end int) {
 	for lo := c.first; lo < end; {
-		piece := c.groups.pieceAt(lo, end)
+		piece := c.sampleGroups.pieceAt(lo, end)
 		read := rows(c.read, lo-c.first, piece.hi-c.first, convIn(c.shape))
 		c.addGradient(p, piece, kernel.Convs{Conv: c.shape, N: piece.hi - lo}, read, c.gradient(lo, piece.hi))
 		lo = piece.hi
@@ -436,7 +437,7 @@ func (c pooledConv) bind(mem *arena, maxBatch int) op {
 	if c.divides() {
 		c.rows = min(g.OH, max(1, bandFloats/(g.SH*g.W*g.C)))
 	}
-	mem.share(c.buffer() + c.room(maxBatch))
+	mem.share(c.buffer() + c.room(mem, maxBatch))
 	return &c
 }
 
@@ -544,7 +545,7 @@ func (c *pooledConv) learnsInBands() bool { return !c.inner && !c.winograd }
 func (c *pooledConv) learnInBands(p part, dy []float32, lo, hi int) {
 	for i := lo; i < hi; i++ {
 		x, d, from := row(c.x, i, convIn(c.shape)), c.gradient(dy, i), row(c.from, i, poolOut(c.pool))
-		piece := c.groups.pieceAt(i, i+1)
+		piece := c.sampleGroups.pieceAt(i, i+1)
 		for at := 0; at < c.pool.OH; at += c.rows {
 			b := c.band(at, c.rows)
 			m := p.work(convOut(b.conv))

@@ -44,10 +44,10 @@ type sampleGroups struct {
 	kernels, biases []float32 // one row for each group; for a single group, these are the gradient itself
 }
 
-// sampleGroups returns the groups of a layer. One of its samples has some floats of input and output, and adds some
-// terms to each chain.
-func (b *builder) sampleGroups(weights Tensor, floats, terms, leastTerms int) sampleGroups {
-	if b.frozen || numerics.ChainedConvolution.In(b.numerics) {
+// groupSamples returns the groups of a convolution. One of its samples has some floats of input and output, and adds
+// some terms to each chain.
+func (b *builder) groupSamples(weights Tensor, floats, terms, leastTerms int) sampleGroups {
+	if weights.Use == Frozen || numerics.ChainedConvolution.In(b.numerics) {
 		return sampleGroups{}
 	}
 	forTerms := (leastTerms + terms - 1) / terms
@@ -64,9 +64,9 @@ func (g *sampleGroups) countOf(n int) int {
 }
 
 // room returns the floats that begin needs.
-func (g *sampleGroups) room(maxBatch int, weights, bias Tensor) int {
+func (g *sampleGroups) room(mem *arena, maxBatch int, weights, bias Tensor) int {
 	count := g.countOf(maxBatch)
-	if count == 1 {
+	if count == 1 || mem.pooled { // inference has no backward pass
 		return 0
 	}
 	return lines(count*weights.Len) + count*bias.Len

@@ -44,13 +44,13 @@ func groupedGradient(t *testing.T, version, samples int, team kernel.Team) (m *M
 	for _, o := range w.stages[len(w.stages)-1].chain.ops {
 		switch o := o.(type) {
 		case *conv:
-			groups = append(groups, o.groups.count)
+			groups = append(groups, o.sampleGroups.count)
 		case *pooledConv:
-			groups = append(groups, o.groups.count)
+			groups = append(groups, o.sampleGroups.count)
 		case *depthwise:
-			groups = append(groups, o.groups.count)
+			groups = append(groups, o.sampleGroups.count)
 		case *transposedConv:
-			groups = append(groups, o.groups.count)
+			groups = append(groups, o.sampleGroups.count)
 		}
 	}
 	return m, grads, groups

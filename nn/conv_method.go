@@ -59,24 +59,24 @@ func (c *conv) convolve(p part, g kernel.Convs, x, y []float32) {
 	}
 }
 
-// sampleGroups returns the groups in which the backward pass sums the gradient.
-func (c *conv) sampleGroups(b *builder) sampleGroups {
+// groupSamples returns the groups in which the backward pass sums the gradient.
+func (c *conv) groupSamples(b *builder) sampleGroups {
 	floats := convIn(c.shape) + convOut(c.shape)
 	if c.winograd {
-		return b.sampleGroups(c.kernel, floats, kernel.Winograd{Conv: c.shape}.Tiles(), leastGroupTiles)
+		return b.groupSamples(c.kernel, floats, kernel.Winograd{Conv: c.shape}.Tiles(), leastGroupTiles)
 	}
-	return b.sampleGroups(c.kernel, floats, c.shape.OH*c.shape.OW, leastGroupPixels)
+	return b.groupSamples(c.kernel, floats, c.shape.OH*c.shape.OW, leastGroupPixels)
 }
 
 // room returns the scratch memory that prepareForward and prepareBackward need.
-func (c *conv) room(maxBatch int) int {
-	return lines(c.weightsRoom()) + c.groups.room(maxBatch, c.kernel, c.bias)
+func (c *conv) room(mem *arena, maxBatch int) int {
+	return lines(c.weightsRoom()) + c.sampleGroups.room(mem, maxBatch, c.kernel, c.bias)
 }
 
 // prepareBackward sets the gradients for addGradient, and returns the room for turn.
 func (c *conv) prepareBackward(w *Workspace, room []float32) (turned []float32) {
 	if !c.frozen {
-		c.groups.begin(w, room[lines(c.weightsRoom()):], c.kernel, c.bias)
+		c.sampleGroups.begin(w, room[lines(c.weightsRoom()):], c.kernel, c.bias)
 	}
 	switch n := (kernel.Winograd{Conv: c.shape}).FilterLen(); {
 	case c.winograd:
@@ -123,6 +123,6 @@ func (c *conv) addGradient(p part, piece groupPiece, g kernel.Convs, x, d []floa
 // learned completes the gradient of the parameters after the last call of addGradient.
 func (c *conv) learned(w *Workspace) {
 	if !c.frozen {
-		c.groups.finish(w, c.kernel, c.bias)
+		c.sampleGroups.finish(w, c.kernel, c.bias)
 	}
 }

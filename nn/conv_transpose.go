@@ -92,7 +92,7 @@ func (c *Conv2DTranspose) add(b *builder) error {
 			return err
 		}
 	}
-	t.groups = b.sampleGroups(t.kernel, convIn(g)+convOut(g), h*w, leastGroupPixels)
+	t.sampleGroups = b.groupSamples(t.kernel, convIn(g)+convOut(g), h*w, leastGroupPixels)
 	err = b.push(operation{
 		plan: t, name: "conv2d_transpose without an activation", shape: []int{g.H, g.W, g.C}, reusable: true, ownGradient: true,
 		flops: 2*int64(h*w)*int64(t.kernel.Len) + int64(g.H*g.W)*int64(t.bias.Len),
@@ -130,14 +130,15 @@ type transposedConv struct {
 	bias   Tensor // Len 0: there is none
 	inner  bool   // see builder.inner
 	frozen bool
-	groups sampleGroups
+
+	sampleGroups sampleGroups
 
 	x, y []float32
 }
 
 func (t transposedConv) bind(mem *arena, maxBatch int) op {
 	t.y = mem.take(maxBatch * convIn(t.shape))
-	mem.share(max(t.kernel.Len, t.groups.room(maxBatch, t.kernel, t.bias)))
+	mem.share(max(t.kernel.Len, t.sampleGroups.room(mem, maxBatch, t.kernel, t.bias)))
 	return &t
 }
 
@@ -170,16 +171,16 @@ func (t *transposedConv) backward(w *Workspace, dy []float32) (dx []float32) {
 		dx = w.otherGrad(w.n * convOut(t.shape))
 	}
 	if !t.frozen {
-		t.groups.begin(w, w.work, t.kernel, t.bias)
+		t.sampleGroups.begin(w, w.work, t.kernel, t.bias)
 	}
-	if d, suits := t.groups.division(w, t.cost()); suits {
-		divide(w, d, t.groups.count, t, dx, dy, (*transposedConv).wholeGroups)
+	if d, suits := t.sampleGroups.division(w, t.cost()); suits {
+		divide(w, d, t.sampleGroups.count, t, dx, dy, (*transposedConv).wholeGroups)
 	} else {
 		divide(w, t.division(w), w.n, t, dx, dy, (*transposedConv).propagate)
 		t.learn(&w.scratch, dy, 0, w.n)
 	}
 	if !t.frozen {
-		t.groups.finish(w, t.kernel, t.bias)
+		t.sampleGroups.finish(w, t.kernel, t.bias)
 	}
 	return dx
 }
@@ -188,7 +189,7 @@ func (t *transposedConv) backward(w *Workspace, dy []float32) (dx []float32) {
 func (t *transposedConv) wholeGroups(p part) {
 	samples := p
 	for group := p.lo; group < p.hi; group++ {
-		samples.lo, samples.hi = t.groups.first(group), t.groups.first(group+1)
+		samples.lo, samples.hi = t.sampleGroups.first(group), t.sampleGroups.first(group+1)
 		t.propagate(samples)
 		t.learn(p.s, p.src, samples.lo, samples.hi)
 	}
@@ -205,7 +206,7 @@ func (t *transposedConv) propagate(p part) {
 // learn adds samples lo to hi to the gradients of their groups, unless the weights are frozen.
 func (t *transposedConv) learn(s *kernel.Scratch, dy []float32, lo, hi int) {
 	for lo < hi && !t.frozen {
-		piece := t.groups.pieceAt(lo, hi)
+		piece := t.sampleGroups.pieceAt(lo, hi)
 		x, d := rows(t.x, lo, piece.hi, convOut(t.shape)), rows(dy, lo, piece.hi, convIn(t.shape))
 		kernel.Convs{Conv: t.shape, N: piece.hi - lo}.WeightGrad(s, d, x, piece.kernel, piece.continues)
 		piece.learnBias(s, d)

@@ -162,7 +162,7 @@ func (c *DepthwiseConv2D) filters(b *builder, axes int, name string) (p depthwis
 
 // filter appends a depthwise convolution with the given output shape.
 func (b *builder) filter(p depthwise, shape []int) error {
-	p.groups = b.sampleGroups(p.kernel, p.in()+p.out(), p.shape.OH*p.shape.OW, leastDepthwiseGroupPixels)
+	p.sampleGroups = b.groupSamples(p.kernel, p.in()+p.out(), p.shape.OH*p.shape.OW, leastDepthwiseGroupPixels)
 	return b.push(operation{
 		plan: p, name: b.kind + " without an activation", shape: shape, reusable: true, ownGradient: true,
 		flops: int64(p.shape.OH*p.shape.OW) * (2*int64(p.kernel.Len) + int64(p.bias.Len)),
@@ -179,7 +179,8 @@ type depthwise struct {
 	bias   Tensor // Len 0: there is none
 	inner  bool   // see builder.inner
 	frozen bool
-	groups sampleGroups
+
+	sampleGroups sampleGroups
 
 	fusedNorms
 	x, y []float32
@@ -190,7 +191,7 @@ func (d *depthwise) out() int { return d.shape.OH * d.shape.OW * d.shape.C * d.s
 
 func (d depthwise) bind(mem *arena, maxBatch int) op {
 	mem.output(maxBatch * d.out())
-	mem.share(d.groups.room(maxBatch, d.kernel, d.bias))
+	mem.share(d.sampleGroups.room(mem, maxBatch, d.kernel, d.bias))
 	return &d
 }
 
@@ -226,16 +227,16 @@ func (d *depthwise) backward(w *Workspace, dy []float32) []float32 {
 		b.dx = w.otherGrad(w.n * d.in())
 	}
 	if !d.frozen {
-		d.groups.begin(w, w.work, d.kernel, d.bias)
+		d.sampleGroups.begin(w, w.work, d.kernel, d.bias)
 	}
-	if division, suits := d.groups.division(w, d.shape.Cost()); suits {
-		divide(w, division, d.groups.count, b, nil, nil, depthwiseBack.wholeGroups)
+	if division, suits := d.sampleGroups.division(w, d.shape.Cost()); suits {
+		divide(w, division, d.sampleGroups.count, b, nil, nil, depthwiseBack.wholeGroups)
 		d.before.addGradients(&w.scratch, b.dx, d.x[:len(b.dx)])
 	} else {
 		b.stepByStep(w)
 	}
 	if !d.frozen {
-		d.groups.finish(w, d.kernel, d.bias)
+		d.sampleGroups.finish(w, d.kernel, d.bias)
 	}
 	return b.dx
 }
@@ -252,7 +253,7 @@ type depthwiseBack struct {
 
 // wholeGroups runs all steps for the groups of a part.
 func (d depthwiseBack) wholeGroups(p part) {
-	for d.first = d.groups.first(p.lo); d.first < d.groups.first(p.hi); d.first++ {
+	for d.first = d.sampleGroups.first(p.lo); d.first < d.sampleGroups.first(p.hi); d.first++ {
 		d.convInput = d.recompute(p, row(d.x, d.first, d.in()), d.frozen)
 		d.sample(p, d.first)
 		d.learn(p.s, d.first+1)
@@ -300,7 +301,7 @@ func (d depthwiseBack) sample(p part, i int) {
 // learn adds the samples from d.first to end.
 func (d depthwiseBack) learn(s *kernel.Scratch, end int) {
 	for lo := d.first; lo < end; {
-		piece := d.groups.pieceAt(lo, end)
+		piece := d.sampleGroups.pieceAt(lo, end)
 		read, g := rows(d.read, lo-d.first, piece.hi-d.first, d.in()), rows(d.dy, lo, piece.hi, d.out())
 		d.shape.WeightGrad(s, read, g, piece.kernel, piece.continues)
 		piece.learnBias(s, g)

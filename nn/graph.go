@@ -108,7 +108,7 @@ func (b *builder) sharesPass(l LayerSpec) bool {
 	case *Conv2D, *ZeroPadding2D:
 		return followsNorm
 	case *Activation:
-		isAfterMerge := b.last() == nil && b.reusable
+		isAfterMerge := b.last() == nil && b.reusable // only a merge makes an empty chain reusable
 		return l.Function == "relu" && isAfterMerge || followsNorm && norm.endWith(l.Function, activations[l.Function])
 	}
 	return false

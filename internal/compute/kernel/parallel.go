@@ -2,7 +2,8 @@ package kernel
 
 // Team is a set of threads that can run a goroutine's loops in parallel. Package team implements it.
 //
-// Work is split by the elements of its result, never along a sum. So results don't depend on how many threads happen to be idle.
+// Work is split by the elements of its result, and along a sum only into parts that its shape fixes. So results don't
+// depend on how many threads happen to be idle.
 type Team interface {
 	// Threads returns how many threads should share work of a cost now, the caller included.
 	Threads(cost Cost) int
@@ -227,7 +228,8 @@ func Patch(m, n, threads, i int) (i0, i1, j0, j1 int) {
 // Rooms is the number of buffers that a Scratch has for its callers.
 const Rooms = 4
 
-// Room returns n elements of one of the buffers that no kernel uses. It grows as needed, and its contents are undefined.
+// Room returns n elements of one of the buffers that no kernel uses. It grows as needed, and keeps its contents until
+// then.
 func (s *Scratch) Room(which, n int) []float32 { return grow(&s.rooms[which], n) }
 
 // WideRoom is Room for float64.

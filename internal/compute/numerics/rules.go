@@ -151,7 +151,7 @@ const (
 	UnguardedGradients Rule = 13 // A gradient that is not finite ends the run, even if its traced step tests for that.
 
 	ChainedNormalization Rule = 13 // A batch normalization sums all rows in one chain, also those of large samples.
-	ChainedConvolution   Rule = 13 // The gradient of a convolution's weight is one chain over all samples, even large ones.
+	ChainedConvolution   Rule = 13 // A convolution sums its gradient in one chain, not in groups of samples.
 
 	StoredActivations Rule = 13 // The stages of a traced step pass normalized activations and reversed kernels on.
 )

@@ -56,7 +56,7 @@ class Pooling:
         sentences = [
             f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
             f"The learning rate is {' or '.join(factors)}",
-            "Schedules, weight decay, batch normalization and Adam's second moment keep their pace in samples",
+            "Schedules, weight decay, batch normalization and, with Adam, the second moment keep their pace in samples",
         ]
         if steps:
             sentences.append("Gradients are rounded to 4 bits to suit link=, which is 1Gbit by default")

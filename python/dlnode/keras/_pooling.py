@@ -1,5 +1,6 @@
 """The rules of `machines=` for the optimizers of Keras. Translated and traced models follow them alike."""
 
+from numbers import Real
 from typing import Any
 
 import keras
@@ -16,6 +17,6 @@ def settings(pooling: Pooling, optimizer: Any) -> dict[str, float]:
     changed = {}
     if optimizer.weight_decay:
         changed["weight_decay"] = pooling.weight_decay(optimizer.weight_decay, is_sgd(optimizer))
-    if isinstance(optimizer, keras.optimizers.Adam | keras.optimizers.Lamb) and isinstance(optimizer.beta_2, float):
-        changed["beta_2"] = pooling.beta_2(optimizer.beta_2)
+    if isinstance(optimizer, keras.optimizers.Adam | keras.optimizers.Lamb) and isinstance(optimizer.beta_2, Real):
+        changed["beta_2"] = pooling.beta_2(float(optimizer.beta_2))
     return changed
