@@ -65,6 +65,7 @@ func (c *comparer) flags(flags *flag.FlagSet) {
 		"with another batch size, its steps are converted to the same samples")
 	flags.Float64Var(&c.oneGain, "gain-alone", 0, "like -gain, for one machine")
 	flags.IntVar(&c.oneCopies, "copies", 0, "`number` of nodes that measure one machine at once (default -machines)")
+	flags.BoolVar(&c.isBeside, "beside", false, "measure one machine during the cluster's window, under the same load")
 }
 
 func (c *comparer) modes() map[string]func(context.Context) error {
@@ -83,6 +84,8 @@ func (c *comparer) resolve() error {
 		return errors.New("-kill needs -mode whole and at least two machines")
 	case c.mode == "start" && !c.tls:
 		return errors.New("-mode start needs TLS, since the machines join with a secret")
+	case c.isBeside && (c.mode != "window" || c.oneCopies > 0):
+		return errors.New("-beside needs -mode window, and no -copies")
 	case c.oneGain < 0 || c.oneCopies < 0 || c.oneCopies > c.machines:
 		return errors.New("-gain-alone must be above 0, and -copies 1 to -machines")
 	}
@@ -121,7 +124,7 @@ func (c *comparer) compareJobs(ctx context.Context) (err error) {
 		return err
 	}
 	c.describeSetting(c.task.Job)
-	if c.hasBaseline() {
+	if c.hasBaseline() && !c.isBeside {
 		if err := c.measureOne(ctx); err != nil {
 			return fmt.Errorf("one machine: %w", err)
 		}
@@ -177,19 +180,33 @@ func (c *comparer) oneModel() model {
 	return m
 }
 
-// measureOne measures one machine. Its step stands for as many samples as a step of the cluster.
+// loneModel returns the model of one machine that has no copies. It keeps the share of the cluster's nodes, since a
+// smaller share has longer pauses, after which the caches are colder.
+func (c *comparer) loneModel() model {
+	m := c.oneModel().copies(1)
+	m.share = c.share
+	return m
+}
+
+// measureOne measures one machine.
 func (c *comparer) measureOne(ctx context.Context) error {
 	j, err := c.oneJob.parse()
 	if err != nil {
 		return err
 	}
-	if c.one, err = c.alone(ctx, c.oneModel(), c.oneJob); err != nil {
-		return err
+	w, err := c.alone(ctx, c.oneModel(), c.oneJob)
+	if err == nil {
+		c.setOne(w, j)
 	}
+	return err
+}
+
+// setOne records the window of one machine and its job. Its step stands for as many samples as a step of the cluster.
+func (c *comparer) setOne(w window, j *job.Job) {
+	c.one = w
 	c.one.step = forSamples(c.one.step, j, c.task.Job)
 	c.result.Step.One, c.result.Evaluation.One = c.one.step, c.one.evaluation
 	c.note("One machine without sync, global batch %d: %s.", j.Batch.Global, describe(c.one.full))
-	return nil
 }
 
 // forSamples converts the time of a step of one job to the number of samples in a step of another.
@@ -215,9 +232,16 @@ func (c *comparer) onlyAlone(context.Context) error {
 	return nil
 }
 
+func (c *comparer) measureCluster(ctx context.Context) (window, error) {
+	if c.isBeside {
+		return c.measureBeside(ctx)
+	}
+	return c.measure(ctx, trial{model: c.model, job: c.job}, warmUpCluster, shortRounds)
+}
+
 // window measures a part of a run, and computes the time of the whole from it.
 func (c *comparer) window(ctx context.Context) error {
-	w, err := c.measure(ctx, trial{model: c.model, job: c.job}, warmUpCluster, shortRounds)
+	w, err := c.measureCluster(ctx)
 	if err != nil {
 		return err
 	}

@@ -143,3 +143,23 @@ func TestPythonRunsUninterruptedOnItsOwnCPUs(t *testing.T) {
 		t.Errorf("Python runs with %q and its dlnode with %q, want one CPU and all", python, dlnode)
 	}
 }
+
+func TestOneMachineCountsOnlyWholeStepsWithinTheClustersWindow(t *testing.T) {
+	single := schedule{epochSteps: 100, updateSteps: func(uint64) uint64 { return 1 }}
+	var during overlap
+	followUntil := func(steps uint64) bool {
+		l := timelineOf(journalOf(cost{step: ms}, single, steps, func(uint64) int { return 1 })...)
+		return during.follow(&l)
+	}
+	if followUntil(5) {
+		t.Fatal("the run ends before the window")
+	}
+	during.hasBegun.Store(true)
+	if followUntil(8) {
+		t.Fatal("the run ends within the window")
+	}
+	during.hasEnded.Store(true)
+	if !followUntil(9) || len(during.steps) != 3 || during.steps[0].step != 7 {
+		t.Errorf("got the steps %v, want 7 to 9 and the end of the run", during.steps)
+	}
+}

@@ -103,8 +103,8 @@ func (k *kerasComparer) sides(ctx context.Context) (one, many side, err error) {
 
 // compareFed measures the program itself on both sides.
 func (k *kerasComparer) compareFed(ctx context.Context, one, many side) error {
-	if len(k.oneFields) > 0 {
-		return errors.New("-set-alone cannot change a program with a feed")
+	if len(k.oneFields) > 0 || k.isBeside {
+		return errors.New("a program with a feed can have neither -set-alone nor -beside")
 	}
 	if err := k.measureGains(ctx, one, many); err != nil {
 		return err
@@ -121,9 +121,7 @@ func (k *kerasComparer) compareFed(ctx context.Context, one, many side) error {
 	k.note("%v.", k.client)
 
 	if k.hasBaseline() {
-		alone := k.oneModel().copies(1)
-		alone.share = k.share // a smaller share has longer pauses, after which the caches are colder
-		w, err := k.feed(ctx, fedTrial{alone, k.client, k.program, fitOptions{}, one.job, false})
+		w, err := k.feed(ctx, fedTrial{k.loneModel(), k.client, k.program, fitOptions{}, one.job, false})
 		if err != nil {
 			return fmt.Errorf("one machine: %w", err)
 		}

@@ -29,6 +29,7 @@ type model struct {
 	burst    int           // frames that may exceed the rate limit; see realLink for 0
 	tls      bool          // the nodes have a secret
 
+	isBeside  bool // a further node measures one machine at the same time: see beside.go
 	hasClient bool // the network has a further machine, after the others: see client.go
 }
 
@@ -59,7 +60,11 @@ func (m *model) resolve() error {
 	if m.unscaled {
 		m.share = 0
 	} else if m.share == 0 {
-		m.share = 0.8 / math.Ceil(float64(m.machines)/float64(runtime.NumCPU()))
+		nodes := m.machines
+		if m.isBeside {
+			nodes++
+		}
+		m.share = 0.8 / math.Ceil(float64(nodes)/float64(runtime.NumCPU()))
 	}
 	switch {
 	case m.machines < 1 || m.machines > 250:

@@ -25,6 +25,7 @@ type trial struct {
 	kill           uint64 // the step after which the first machine is killed; 0 means never
 	enough         func(*timeline) bool
 	measuredFrom   uint64 // the step after which timeline.busy is measured
+	onWindow       func() // called repeatedly from then on; may be nil
 
 	env [][]string // further variables of each node; may be nil
 }
@@ -52,6 +53,9 @@ func (b *bench) train(ctx context.Context, t trial) ([]timeline, error) {
 			}
 			if err := m.beginAfter(&timelines[0], t.measuredFrom); err != nil {
 				return false, err
+			}
+			if t.onWindow != nil && !m.began.IsZero() {
+				t.onWindow()
 			}
 			if first := s.processes[0]; t.kill > 0 && first.Running() && len(spansOf(timelines[0].spans(), step.Update, t.kill-1)) > 0 {
 				if _, err := first.Kill(); err != nil {
