@@ -108,11 +108,16 @@ func (b *builder) sharesPass(l LayerSpec) bool {
 	case *Conv2D, *ZeroPadding2D:
 		return followsNorm
 	case *Activation:
-		isAfterMerge := b.last() == nil && b.reusable // only a merge makes an empty chain reusable
-		return l.Function == "relu" && isAfterMerge || followsNorm && norm.endWith(l.Function, activations[l.Function])
+		if followsNorm {
+			return norm.endWith(l.Function, activations[l.Function])
+		}
+		return l.Function == "relu" && b.followsReusableMerge()
 	}
 	return false
 }
+
+// followsReusableMerge reports whether the sample is the result of a merge, which the next operation may overwrite.
+func (b *builder) followsReusableMerge() bool { return b.last() == nil && b.reusable }
 
 // known lists the names that inputs may have: those of the data and of the layers so far.
 func (b *builder) known() []string {
