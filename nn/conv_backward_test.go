@@ -85,3 +85,22 @@ func TestThreadsChangeNoBitOfTheGradientsOfGroups(t *testing.T) {
 		}
 	}
 }
+
+func TestAdaptersOfAConvolutionHaveGroupsOnlyInTraining(t *testing.T) {
+	t.Parallel()
+	const samples = 8
+	build := func(version int) *Model {
+		layers := []LayerSpec{NewConv2D(4, Pair{3, 3}, "relu"), NewFlatten(), NewDense(3, "softmax")}
+		lora := &Lora{Rank: 2, Layers: []string{"conv2d"}}
+		spec := Spec{Loss: sparseCE, Layers: layers, Lora: lora, Numerics: version}
+		return mustBuild(t, spec, []int{32, 32, 3}, Target{Len: 1})
+	}
+	chained, grouped := build(13), build(14)
+	if got, without := grouped.NewWorkspace(samples).Bytes(), chained.NewWorkspace(samples).Bytes(); got <= without {
+		t.Errorf("training takes %d bytes, and %d without groups", got, without)
+	}
+	got, want := grouped.NewPredictionWorkspace(samples).Bytes(), chained.NewPredictionWorkspace(samples).Bytes()
+	if got != want {
+		t.Errorf("inference takes %d bytes, want %d as without groups", got, want)
+	}
+}
