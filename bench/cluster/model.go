@@ -57,14 +57,14 @@ func (m *model) machineFlags(flags *flag.FlagSet) {
 // resolve sets the share and checks the flags. The default share leaves a fifth of each CPU to the links and the kernel, however the nodes
 // are spread over the CPUs.
 func (m *model) resolve() error {
+	beside := 0.0 // nodes
+	if m.isBeside {
+		beside = 1
+	}
 	if m.unscaled {
 		m.share = 0
 	} else if m.share == 0 {
-		nodes := m.machines
-		if m.isBeside {
-			nodes++
-		}
-		m.share = 0.8 / math.Ceil(float64(nodes)/float64(runtime.NumCPU()))
+		m.share = 0.8 / math.Ceil((float64(m.machines)+beside)/float64(runtime.NumCPU()))
 	}
 	switch {
 	case m.machines < 1 || m.machines > 250:
@@ -77,8 +77,10 @@ func (m *model) resolve() error {
 		return errors.New("-burst must be at least 4")
 	case m.slow <= 0 || m.slow > 1:
 		return errors.New("-slow must be above 0 and at most 1")
-	case m.share < 0 || m.share > 1 || m.share*m.speeds() > float64(runtime.NumCPU()):
+	case m.share < 0 || m.share > 1 || m.share*(m.speeds()+beside) > float64(runtime.NumCPU()):
 		return fmt.Errorf("-share must be at most 1, and the shares of all nodes must fit into %d CPUs", runtime.NumCPU())
+	case m.isBeside && m.unscaled && m.machines >= runtime.NumCPU():
+		return fmt.Errorf("-beside with -unscaled needs a CPU for each of %d nodes", m.machines+1)
 	case float64(m.quota)*m.slow < float64(time.Millisecond):
 		return errors.New("-quota must give the slowest node at least 1ms, which is Linux's minimum")
 	case !m.scaled() && m.slow != 1:
