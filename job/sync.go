@@ -1,11 +1,13 @@
 package job
 
 import (
+	"cmp"
+
 	"github.com/dlnode/dlnode/internal/format/field"
 )
 
 // Sync enables low-communication training. Each batch is split into a fixed number of virtual workers, whose
-// contributions are quantized to 4 bits and summed. Any node can compute any virtual worker, so the model depends on
+// contributions are quantized and summed. Any node can compute any virtual worker, so the model depends on
 // these settings but not on the number of nodes.
 type Sync struct {
 	// The number of virtual workers, which must divide the number of microbatches in a step. At most VirtualWorkers nodes receive
@@ -16,7 +18,20 @@ type Sync struct {
 	// the value is 1, gradients are averaged in every step. Larger values require the "adam" or "adamw" optimizer. The optimizer's
 	// beta_1 is then replaced by the momentum of the outer step, which applies the averaged update.
 	LocalSteps int `yaml:"local_steps"`
+	// The bits to which each element of a contribution is rounded, from 4 to 8, or 0 for 4. More bits need more
+	// bandwidth, and let weights with small gradients learn faster, such as those of rare classes. Rows of sparse
+	// tables always have 4 bits.
+	Bits int `yaml:"bits,later,later=4,omitempty"`
 }
+
+// The limits of Sync.Bits.
+const (
+	LeastBits = 4
+	MostBits  = 8
+)
+
+// Precision returns Bits, or its default if it is 0.
+func (s *Sync) Precision() int { return cmp.Or(s.Bits, LeastBits) }
 
 // maxLocalSteps is the largest Sync.LocalSteps. It bounds the number of samples whose losses are summed exactly.
 const maxLocalSteps = 1000
@@ -54,6 +69,7 @@ func (c *checker) sync(j *Job) {
 		return
 	}
 	c.check("sync", field.Between("local_steps", s.LocalSteps, 1, maxLocalSteps))
+	c.check("sync", field.Between("bits", s.Precision(), LeastBits, MostBits))
 	if o := j.Optimizer; o != nil && s.LocalSteps > 1 {
 		c.check("sync", field.Check(o.Kind() == "adam" || o.Kind() == "adamw", "local_steps", s.LocalSteps,
 			"1 with the optimizer %s; more local steps need adam or adamw", o.Kind()))

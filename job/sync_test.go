@@ -15,6 +15,8 @@ func TestMistakesInSync(t *testing.T) {
 		"sync: {virtual_workers: 4, local_steps: 2}\noptimizer: sgd": "want 1 with the optimizer sgd; more local steps need adam or adamw",
 		"sync: {virtual_workers: 3}":                                 "a divisor of 4, the number of microbatches of a step; or batch: {global: 132, microbatch: 22}",
 		"sync: {virtual_workers: 8}\nbatch: {microbatch: 32}":        "or batch: {global: 128, microbatch: 16}",
+		"sync: {bits: 3}":                                            "sync.bits: 3 is not allowed",
+		"sync: {bits: 9}":                                            "sync.bits: 9 is not allowed",
 		"sync: {virtual_workers: 4, local_step: 2}":                  "did you mean local_steps?",
 	} {
 		if _, err := Parse("job.yaml", []byte(pretrained+text)); err == nil || !strings.Contains(err.Error(), want) {

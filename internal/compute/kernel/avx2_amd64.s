@@ -40114,14 +40114,15 @@ line:
 	VZEROUPPER
 	RET
 
-// func quantizeVec256(x []float32, k0 uint32, k1 uint32, first uint64)
+// func quantizeVec256(x []float32, k0 uint32, k1 uint32, first uint64, finer uint32)
 // Requires: AVX, AVX2
-TEXT ·quantizeVec256(SB), $0-40
+TEXT ·quantizeVec256(SB), $0-44
 	MOVQ         x_base+0(FP), AX
 	VMOVUPD      quantizeBlocks<>+0(SB), Y0
 	VPBROADCASTQ first+32(FP), Y1
 	VPADDQ       Y1, Y0, Y0
 	MOVQ         x_len+8(FP), CX
+	MOVL         finer+40(FP), DX
 
 loop:
 	CMPQ         CX, $0x00000040
@@ -40150,17 +40151,18 @@ loop:
 	VPMAXUD      X1, X8, X8
 	VPSHUFD      $0xb1, X8, X1
 	VPMAXUD      X1, X8, X8
-	VMOVD        X8, DX
-	CMPL         DX, $0x7f800000
+	VMOVD        X8, BX
+	CMPL         BX, $0x7f800000
 	JAE          next
-	ADDL         $0x001fffff, DX
-	ANDL         $0x7f800000, DX
-	SUBL         $0x01000000, DX
-	MOVL         $0x7f000000, BX
+	ADDL         $0x001fffff, BX
+	ANDL         $0x7f800000, BX
+	SUBL         $0x01000000, BX
 	SUBL         DX, BX
-	VMOVD        DX, X1
+	MOVL         $0x7f000000, SI
+	SUBL         BX, SI
+	VMOVD        BX, X1
 	VPBROADCASTD X1, Y1
-	VMOVD        BX, X2
+	VMOVD        SI, X2
 	VPBROADCASTD X2, Y8
 	VBROADCASTSD c0000000000000000<>+0(SB), Y9
 	VPADDQ       Y9, Y0, Y9

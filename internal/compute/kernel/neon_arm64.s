@@ -63579,7 +63579,7 @@ line:
 	BNE step
 	RET
 
-TEXT ·quantizeVec256(SB), $0-40
+TEXT ·quantizeVec256(SB), $0-44
 	MOVD $constants<>(SB), R0
 	MOVD x_base+0(FP), R1
 	FMOVQ 2896(R0), F0
@@ -63589,6 +63589,7 @@ TEXT ·quantizeVec256(SB), $0-40
 	WORD $0x4ee28400 // add v0.2d, v0.2d, v2.2d
 	WORD $0x4ee28421 // add v1.2d, v1.2d, v2.2d
 	MOVD x_len+8(FP), R2
+	MOVWU finer+40(FP), R3
 
 loop:
 	CMP $64, R2
@@ -63643,18 +63644,19 @@ loop:
 	FMOVQ 944(R0), F4
 	WORD $0x4e040044 // tbl v4.16b, {v2.16b}, v4.16b
 	WORD $0x6ea46442 // umax v2.4s, v2.4s, v4.4s
-	FMOVS F2, R3
-	CMPW $2139095040, R3
+	FMOVS F2, R4
+	CMPW $2139095040, R4
 	BHS next
-	ADDW $2097151, R3, R3
-	ANDW $2139095040, R3, R3
-	SUBW $16777216, R3, R3
-	MOVD $2130706432, R4
-	MOVWU R4, R4
+	ADDW $2097151, R4, R4
+	ANDW $2139095040, R4, R4
+	SUBW $16777216, R4, R4
 	SUBW R3, R4, R4
-	FMOVS R3, F2
+	MOVD $2130706432, R5
+	MOVWU R5, R5
+	SUBW R4, R5, R5
+	FMOVS R4, F2
 	WORD $0x4e040442 // dup v2.4s, v2.s[0]
-	FMOVS R4, F4
+	FMOVS R5, F4
 	WORD $0x4e040484 // dup v4.4s, v4.s[0]
 	FMOVQ 32(R0), F5
 	WORD $0x4ee58406 // add v6.2d, v0.2d, v5.2d

@@ -11,28 +11,29 @@ var quantizeKernel = define("quantize", quantizeGeneric)
 // QuantizeBlock is the number of elements that share a unit in Quantize.
 const QuantizeBlock = 64
 
-// Quantize rounds elements at, at+1, ... of a vector stochastically to the 15 values from -7 to 7 times a power of two, so that
-// the expected value of each stays the same. Blocks begin at the multiples of QuantizeBlock in the vector, and are cut at the
-// ends of x. For each block b:
+// Quantize rounds elements at, at+1, ... of a vector stochastically to signed integers of 4 to 8 bits times a power of
+// two, so that the expected value of each stays the same. Blocks begin at the multiples of QuantizeBlock in the vector,
+// and are cut at the ends of x. For each block b:
 //
-//	unit := the least power of two with max(2^-100, |x[i]|) ≤ 7*unit for all i of the block
+//	unit := the least power of two with max(2^-100, |x[i]|) ≤ 7 * 2^(bits-4) * unit for all i of the block
 //	for i, j := range its elements and their places in the block {
 //		r := the lower 16 bits of s.Uint32(32*b + j) if j < 32, else the upper 16 bits of s.Uint32(32*b + j-32)
 //		x[i] = floor(x[i]/unit + (r+0.5)/65536) * unit
 //	}
 //
 // Every operation is rounded to float32. A block with a NaN or an infinity is left as it is.
-func Quantize(x []float32, at int, s rng.Stream) {
+func Quantize(x []float32, at, bits int, s rng.Stream) {
 	k0, k1 := s.Key()
+	finer := uint32(bits-4) << 23
 	for len(x) > 0 {
 		skip, first := at%QuantizeBlock, uint64(at/QuantizeBlock*philoxPerBlock)
 		n := min(len(x), quantizePiece) &^ (QuantizeBlock - 1)
 		if skip == 0 && n > 0 {
-			quantizeKernel.run(x[:n], k0, k1, first)
+			quantizeKernel.run(x[:n], k0, k1, first, finer)
 		} else {
 			var block [QuantizeBlock]float32
 			n = copy(block[skip:], x)
-			quantizeGeneric(block[:], k0, k1, first)
+			quantizeGeneric(block[:], k0, k1, first, finer)
 			copy(x, block[skip:skip+n])
 		}
 		x, at = x[n:], at+n
@@ -47,7 +48,7 @@ const (
 )
 
 // quantizeGeneric quantizes whole blocks. Random numbers begin at block first of the stream.
-func quantizeGeneric(x []float32, k0, k1 uint32, first uint64) {
+func quantizeGeneric(x []float32, k0, k1 uint32, first uint64, finer uint32) {
 	s := rng.OfKey(k0, k1)
 	for ; len(x) > 0; x, first = x[QuantizeBlock:], first+philoxPerBlock {
 		block, top := (*[QuantizeBlock]float32)(x), uint32(leastTopBits)
@@ -57,7 +58,7 @@ func quantizeGeneric(x []float32, k0, k1 uint32, first uint64) {
 		if top >= infinityBits {
 			continue
 		}
-		unit, inverse := quantizationUnit(top)
+		unit, inverse := quantizationUnit(top, finer)
 		round := func(v float32, r uint32) float32 {
 			noise := float32(float32(2*r+1) * 0x1p-17)
 			return float32(math.Floor(float64(float32(v*inverse)+noise))) * unit
@@ -72,7 +73,8 @@ func quantizeGeneric(x []float32, k0, k1 uint32, first uint64) {
 }
 
 // quantizationUnit returns the unit of some values, and its inverse. top holds the bits of their largest magnitude.
-func quantizationUnit(top uint32) (unit, inverse float32) {
-	bits := (top+0x1fffff)&infinityBits - 2<<23 // a mantissa above 1.75 carries into the exponent
+// finer is subtracted from the bits of the unit that integers of 4 bits would have.
+func quantizationUnit(top, finer uint32) (unit, inverse float32) {
+	bits := (top+0x1fffff)&infinityBits - 2<<23 - finer // a mantissa above 1.75 carries into the exponent
 	return math.Float32frombits(bits), math.Float32frombits(254<<23 - bits)
 }

@@ -19,8 +19,8 @@ const (
 	elementsAtOnce = 8  // that it quantizes
 )
 
-// QuantizeRows is Quantize for rows [len(indices), width] of a table. The elements of a row x share a unit. Its random
-// numbers depend on its index, and not on which other rows are quantized:
+// QuantizeRows is Quantize to 4 bits for rows [len(indices), width] of a table. The elements of a row x share a unit.
+// Its random numbers depend on its index, and not on which other rows are quantized:
 //
 //	for j := range x {
 //		r := byte j%16 of stream.Block(index * ceil(width/16) + j/16), the least significant byte of a word first
@@ -86,7 +86,7 @@ func quantizeRowsGeneric(rows []float32, noise []byte, width, noiseStride int) {
 		if top >= infinityBits {
 			continue
 		}
-		unit, inverse := quantizationUnit(top)
+		unit, inverse := quantizationUnit(top, 0)
 		for j, r := range noise[i*noiseStride:][:width] {
 			// In integers, the sum with the noise is exact, and the shift rounds down.
 			scaled := int32(float32(x[j]*inverse) * 0x1p16)

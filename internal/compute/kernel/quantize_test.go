@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-func slowQuantize(x []float32, at int, s rng.Stream) []float32 {
+func slowQuantize(x []float32, at, bits int, s rng.Stream) []float32 {
 	y := slices.Clone(x)
 	for lo := 0; lo < len(x); {
 		b := (at + lo) / QuantizeBlock
@@ -18,7 +18,7 @@ func slowQuantize(x []float32, at int, s rng.Stream) []float32 {
 			top = max(top, math.Abs(float64(v)))
 		}
 		unit := 0x1p-110
-		for 7*unit < top && top <= math.MaxFloat32 {
+		for float64(int(7)<<(bits-4))*unit < top && top <= math.MaxFloat32 {
 			unit *= 2
 		}
 		for i := lo; i < hi && top <= math.MaxFloat32; i++ {
@@ -38,11 +38,13 @@ func TestQuantizeIsItsLoop(t *testing.T) {
 		for _, n := range []int{0, 1, 63, 64, 65, 200, 1000, 2*quantizePiece + 100} {
 			for _, kind := range []func(n int) []float32{src.normal, src.harsh, src.everyKind} {
 				for _, at := range []int{0, 5, 64, 1<<30 + 63} {
-					s, x := rng.New(src.next(), rng.Quantize, 0, 0, 0), kind(n)
-					got, check := fenced(t, x)
-					Quantize(got, at, s)
-					check()
-					sameBits(t, "Quantize", got, slowQuantize(x, at, s))
+					for bits := 4; bits <= 8; bits++ {
+						s, x := rng.New(src.next(), rng.Quantize, 0, 0, 0), kind(n)
+						got, check := fenced(t, x)
+						Quantize(got, at, bits, s)
+						check()
+						sameBits(t, "Quantize", got, slowQuantize(x, at, bits, s))
+					}
 				}
 			}
 		}
@@ -50,14 +52,20 @@ func TestQuantizeIsItsLoop(t *testing.T) {
 }
 
 func TestQuantizeKeepsTheExpectedValue(t *testing.T) {
+	for bits := 4; bits <= 8; bits++ {
+		checkExpectedValues(t, bits)
+	}
+}
+
+func checkExpectedValues(t *testing.T, bits int) {
 	const draws = 4000
 	src := source(32)
 	x := src.normal(QuantizeBlock)
-	x[0], x[1] = 0, 7 // so the unit is 1, and these two never change
+	x[0], x[1] = 0, float32(int(7)<<(bits-4)) // so the unit is 1, and these two never change
 	sums := make([]float64, len(x))
 	for draw := range uint64(draws) {
 		q := slices.Clone(x)
-		Quantize(q, 0, rng.New(1, rng.Quantize, draw, 0, 0))
+		Quantize(q, 0, bits, rng.New(1, rng.Quantize, draw, 0, 0))
 		for i, v := range q {
 			if float64(v) != math.Floor(float64(x[i])) && float64(v) != math.Ceil(float64(x[i])) {
 				t.Fatalf("%v became %v, want an integer next to it", x[i], v)

@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -56,7 +57,7 @@ func quantized(task *Task, v []float64, step, number uint64) []float64 {
 	for i, x := range v {
 		short[i] = float32(x)
 	}
-	kernel.Quantize(short, 0, rng.New(task.Job.Seed, rng.Quantize, step, number, 0))
+	kernel.Quantize(short, 0, cmp.Or(task.Job.Sync.Bits, 4), rng.New(task.Job.Seed, rng.Quantize, step, number, 0))
 	return widened(short)
 }
 
@@ -88,7 +89,13 @@ func checkFitted(t *testing.T, task *Task, want []float64) {
 
 func TestQuantizedStepsAreTheirFormula(t *testing.T) {
 	t.Parallel()
-	task := linearTask(t, "optimizer: {sgd: {learning_rate: 0.1}}\nbatch: {global: 18, microbatch: 3}\nsync: {virtual_workers: 3}\nepochs: 3")
+	for _, sync := range []string{"{virtual_workers: 3}", "{virtual_workers: 3, bits: 7}"} {
+		const text = "optimizer: {sgd: {learning_rate: 0.1}}\nbatch: {global: 18, microbatch: 3}\nsync: %s\nepochs: 3"
+		checkQuantizedSteps(t, linearTask(t, text, sync))
+	}
+}
+
+func checkQuantizedSteps(t *testing.T, task *Task) {
 	w := widened(task.start.params)
 	for step := range task.TotalSteps() {
 		mean, n := make([]float64, len(w)), task.Plan.Microbatches(step)

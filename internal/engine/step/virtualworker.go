@@ -17,8 +17,8 @@ import (
 //	virtual worker 1 ──► quantize ──┼─► exact sum ──► mean ──► quantize ──► all nodes
 //	virtual worker 2 ──► quantize ──┘
 //
-// Partial sums are never quantized: they depend on which node had which virtual workers. Package packing encodes quantized vectors in five
-// bits per element.
+// Partial sums are never quantized: they depend on which node had which virtual workers. Package packing encodes quantized vectors
+// in about one bit more per element than sync.bits.
 
 // virtualWorkers provides the methods that the schemes with virtual workers share.
 type virtualWorkers struct{}
@@ -176,7 +176,7 @@ func (t *Task) quantize(x []float32, lo int, noise rng.Stream) {
 	for i := first; i < windows && t.windows[i].Lo < hi; i++ {
 		from, to := max(lo, t.windows[i].Lo), min(hi, t.windows[i].Hi)
 		if t.isQuantized[i] {
-			kernel.Quantize(x[from-lo:to-lo], from, noise)
+			kernel.Quantize(x[from-lo:to-lo], from, t.Job.Sync.Precision(), noise)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func quantizedNormal(r *rand.Rand, n int) []float32 {
 		}
 		v[i] = float32(r.NormFloat64() * size)
 	}
-	kernel.Quantize(v, 0, rng.New(r.Uint64(), rng.Quantize, 0, 0, 0))
+	kernel.Quantize(v, 0, 4, rng.New(r.Uint64(), rng.Quantize, 0, 0, 0))
 	return v
 }
 

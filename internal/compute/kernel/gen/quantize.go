@@ -20,7 +20,7 @@ func quantize() {
 	s.load(s.row("quantizeBlocks", []uint64{0, 2, 1, 3}), counter, nil, 8)
 	VPBROADCASTQ(address(Param("first")), first)
 	VPADDQ(first, counter, counter)
-	n := length("x")
+	n, finer := length("x"), Load(Param("finer"), GP32())
 	repeat("loop", n, block, []stream{x}, func([]*mask) {
 		abs, most := all32bits(s.vec(), math.MaxInt32), all32bits(s.vec(), tinyBits)
 		for i := 0; i < block; i += 8 {
@@ -28,7 +28,7 @@ func quantize() {
 			VANDPS(at(i), abs, v)
 			VPMAXUD(v, most, most)
 		}
-		unit, inverse := quantizationUnit(most, "next")
+		unit, inverse := quantizationUnit(most, finer, "next")
 		round := func(i int, r VecVirtual) {
 			v := s.vec()
 			VCVTDQ2PS(r, r)
@@ -58,8 +58,8 @@ func quantize() {
 }
 
 // quantizationUnit returns the unit for the largest magnitude in the lanes of most, and its inverse. It jumps to a
-// label instead if that magnitude is not finite.
-func quantizationUnit(most VecVirtual, notFinite string) (unit, inverse VecVirtual) {
+// label instead if that magnitude is not finite. Unless finer is nil, it is subtracted from the bits of the unit.
+func quantizationUnit(most VecVirtual, finer Register, notFinite string) (unit, inverse VecVirtual) {
 	const infinity = 0x7f800000
 	bits, inverseBits := GP32(), GP32()
 	VMOVD(avx2.fold(most, 4, VPMAXUD), bits)
@@ -68,6 +68,9 @@ func quantizationUnit(most VecVirtual, notFinite string) (unit, inverse VecVirtu
 	ADDL(U32(0x1fffff), bits)
 	ANDL(U32(infinity), bits)
 	SUBL(U32(2<<23), bits)
+	if finer != nil {
+		SUBL(finer, bits)
+	}
 	MOVL(U32(254<<23), inverseBits)
 	SUBL(bits, inverseBits)
 	return spread(bits), spread(inverseBits)
@@ -114,7 +117,7 @@ func quantizeRows() {
 		VANDPS(x, abs, v)
 		VPMAXUD(v, most, most)
 	})
-	unit, inverse := quantizationUnit(most, "next")
+	unit, inverse := quantizationUnit(most, nil, "next")
 	eachVector("round", func(x, noise Mem) {
 		v, r := s.vec(), s.vec()
 		VMULPS(x, inverse, v)
