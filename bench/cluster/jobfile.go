@@ -118,6 +118,6 @@ func describeUpdate(j *job.Job) string {
 	if j.Sync == nil {
 		return text + ", no sync"
 	}
-	const format = "%s, sync: {virtual_workers: %d, local_steps: %d}"
-	return fmt.Sprintf(format, text, j.Sync.VirtualWorkers, j.Sync.LocalSteps)
+	const format = "%s, sync: {virtual_workers: %d, local_steps: %d, bits: %d}"
+	return fmt.Sprintf(format, text, j.Sync.VirtualWorkers, j.Sync.LocalSteps, j.Sync.Precision())
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/draft"
 	"github.com/dlnode/dlnode/internal/engine/task"
+	"github.com/dlnode/dlnode/job"
 )
 
 // jobPlan is the output of dlnode job plan --json.
@@ -36,6 +37,7 @@ type plannedBatch struct {
 type plannedSync struct {
 	VirtualWorkers int `json:"virtual_workers,omitempty"`
 	LocalSteps     int `json:"local_steps"`
+	Bits           int `json:"bits,omitempty"`
 }
 
 type jobPlanCommand struct {
@@ -172,9 +174,19 @@ func (cmd *jobPlanCommand) print(p draft.BatchPlan) {
 		pooled = fmt.Sprint(", pooled: ", p.Batch.Pooled)
 	}
 	cmd.stdout.printf("batch: {global: %d, microbatch: %d%s}\n", p.Batch.Global, p.Batch.Microbatch, pooled)
-	if s := p.Sync; s != nil && s.VirtualWorkers > 0 {
-		cmd.stdout.printf("sync: {virtual_workers: %d, local_steps: %d}\n", s.VirtualWorkers, s.LocalSteps)
-	} else if s != nil {
-		cmd.stdout.printf("sync: {local_steps: %d}\n", s.LocalSteps)
+	if p.Sync != nil {
+		cmd.stdout.printf("sync: {%s}\n", syncFields(p.Sync))
 	}
+}
+
+// syncFields returns the fields of a planned sync section that are set, as YAML.
+func syncFields(s *job.Sync) string {
+	fields := fmt.Sprint("local_steps: ", s.LocalSteps)
+	if s.VirtualWorkers > 0 {
+		fields = fmt.Sprint("virtual_workers: ", s.VirtualWorkers, ", ", fields)
+	}
+	if s.Bits > 0 {
+		fields += fmt.Sprint(", bits: ", s.Bits)
+	}
+	return fields
 }

@@ -123,12 +123,12 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 
 // exchange returns the seconds in which the machines exchange the parameters of a job once.
 func (l layout) exchange(j *job.Job, w Work) float64 {
-	bits := quantizedBits
+	bits := quantizedBits + l.extraBits
 	switch {
 	case l.localSteps == 0:
 		bits = exactBits
 	case l.units() > l.workers(), l.localSteps > 1 && j.Lora != nil:
-		bits = summedBits
+		bits = summedBits + l.extraBits
 	}
 	params, inRows := float64(w.Params), float64(w.RowParams*float64(l.batch.Global))
 	dense := params/packingRate + l.link.seconds(float64(bits)*params)

@@ -26,12 +26,13 @@ const (
 
 	// What a machine of a large group sends for a parameter.
 	exactWireBits     = 64
-	quantizedWireBits = 8.5
+	quantizedWireBits = 8.5 // with job.LeastBits
+	wireBitsPerBit    = 2   // for each further one, which both the contribution and the mean have
 
 	// For the same score, pooled batches need more samples than one machine: this share, times the logarithm of their
 	// number. Quantization and rounds multiply the samples again.
 	pooledSamples    = 0.12
-	quantizedSamples = 1.1
+	quantizedSamples = 0.1 // the extra share with job.LeastBits, which each further bit halves
 	samplesInRounds  = 1.6
 )
 
@@ -122,7 +123,7 @@ func (s userStep) alone() float64 { return s.passes + s.update() }
 
 // transfer returns the time for which the all-reduce of the gradient occupies a link.
 func (s userStep) transfer(l layout) float64 {
-	n, bits := float64(l.workers()), float64(quantizedWireBits)
+	n, bits := float64(l.workers()), quantizedWireBits+float64(wireBitsPerBit*l.extraBits)
 	if l.localSteps == 0 {
 		bits = exactWireBits
 	}
@@ -196,7 +197,7 @@ func (s userStep) pooledGain(l layout, steps float64) Gain {
 		network = float64(rounds * (s.allReduce(l, 0) + s.update()))
 		samples = float64(samples * samplesInRounds)
 	case l.localSteps == 1:
-		samples = float64(samples * quantizedSamples)
+		samples = float64(samples * (1 + quantizedSamples/float64(int(1)<<l.extraBits)))
 	}
 	overheads := []overhead{
 		{"the uneven lengths of the batches", float64(s.passes * l.waiting(s.Work))},

@@ -20,6 +20,7 @@ type layout struct {
 	batch          job.Batch
 	localSteps     int // 0 without sync
 	virtualWorkers int // 0 if each microbatch is a unit of work
+	extraBits      int // of quantized steps, beyond job.LeastBits
 }
 
 // layoutOf returns the layout that a job already has.
@@ -27,6 +28,7 @@ func layoutOf(j *job.Job, machines int, link Link) layout {
 	l := layout{machines: machines, link: link, batch: j.Batch}
 	if j.Sync != nil {
 		l.localSteps, l.virtualWorkers = j.Sync.LocalSteps, j.Sync.VirtualWorkers
+		l.extraBits = j.Sync.Precision() - job.LeastBits
 	}
 	return l
 }
@@ -43,12 +45,22 @@ func (l layout) synced(localSteps, virtualWorkers int) layout {
 	return l
 }
 
+// quantized returns the layout with quantized steps of some bits.
+func (l layout) quantized(bits int) layout {
+	l.extraBits = bits - job.LeastBits
+	return l.synced(1, 0)
+}
+
 // sync returns the sync section of the layout, or nil if it has none.
 func (l layout) sync() *job.Sync {
 	if l.localSteps == 0 {
 		return nil
 	}
-	return &job.Sync{LocalSteps: l.localSteps, VirtualWorkers: l.virtualWorkers}
+	s := &job.Sync{LocalSteps: l.localSteps, VirtualWorkers: l.virtualWorkers}
+	if l.extraBits > 0 {
+		s.Bits = job.LeastBits + l.extraBits
+	}
+	return s
 }
 
 // fleets describes which numbers of machines suit a layout with one virtual worker for each machine. It returns "" for

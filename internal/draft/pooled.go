@@ -40,7 +40,7 @@ const mostRoundBytes = 1 << 30
 
 // planPooled returns the plan in which each machine takes a whole batch of the user. Of exact steps, quantized steps
 // and rounds, it has the one that reaches a score soonest. Each needs more samples than the one before. So it
-// quantizes only if the link demands that, and has rounds only if the gradient fills the link even in 4 bits.
+// quantizes only as far as the link demands, and has rounds only if the gradient fills the link even in 4 bits.
 func planPooled(s userStep, may scope, machines int, link Link) BatchPlan {
 	exact := layout{machines: machines, link: link, batch: job.Batch{Global: machines * s.batch, Microbatch: s.batch}}
 	epochSteps := (may.epochSteps + machines - 1) / machines
@@ -52,14 +52,14 @@ func planPooled(s userStep, may scope, machines int, link Link) BatchPlan {
 			chosen, gain = l, other
 		}
 	}
-	if may.mayQuantize {
-		consider(exact.synced(1, 0))
+	for bits := job.MostBits; may.mayQuantize && bits >= job.LeastBits; bits-- {
+		consider(exact.quantized(bits))
 	}
 	length := min(epochSteps, longestRoundOn(link)) // a pooled round ends with its epoch
 	if may.fedBytes > 0 {
 		length = int(min(int64(length), mostRoundBytes/may.fedBytes/int64(machines)))
 	}
-	if may.mayQuantize && may.mayRound && length >= fewestLocalSteps && s.fillsLink(exact.synced(1, 0)) {
+	if may.mayQuantize && may.mayRound && length >= fewestLocalSteps && s.fillsLink(exact.quantized(job.LeastBits)) {
 		consider(exact.synced(length, machines))
 	}
 	batch := job.Batch{Global: s.batch, Microbatch: s.batch, Pooled: machines}

@@ -44,7 +44,8 @@ class Pooling:
 
     def describe(self, plan: Json, are_sgd: Iterable[bool]) -> str:
         """Say what a plan changes in a program with some optimizers."""
-        size, steps = plan["batch"]["global"], plan.get("sync", {}).get("local_steps", 0)
+        size, sync = plan["batch"]["global"], plan.get("sync", {})
+        steps, bits = sync.get("local_steps", 0), sync.get("bits", 4)
         if steps > 1:
             text = f"{self.batches} workers take up to {steps} steps each on their own batches of {size} samples"
             return f"with machines=, {text}, and then average their weights, because the link is too slow for more"
@@ -59,5 +60,5 @@ class Pooling:
             "Schedules, weight decay, batch normalization and, with Adam, the second moment keep their pace in samples",
         ]
         if steps:
-            sentences.append("Gradients are rounded to 4 bits to suit link=, which is 1Gbit by default")
+            sentences.append(f"Gradients are rounded to {bits} bits to suit link=, which is 1Gbit by default")
         return ". ".join(sentences)
