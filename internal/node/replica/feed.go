@@ -207,8 +207,9 @@ func (n *Node) planFeedSave() {
 	}
 }
 
-// watchFeed saves the state during a long wait for a batch. A checkpoint that is due is not delayed that long: its
-// audit needs a batch, and the writer may be waiting for the checkpoint. So one that has failed is soon due again.
+// watchFeed saves the state during a long wait for a batch. The writer may be waiting for a checkpoint, so one that has
+// failed is soon due again. It waits after a pause, which has checked all gradients, so a checkpoint that is due then
+// is not delayed that long. Any other waits for its audit, which comes with the next batch.
 func (n *Node) watchFeed(now time.Time) {
 	k, waited := &n.snapshots, n.waitedForBatch(now)
 	n.guardWaitingState(waited)
@@ -216,7 +217,7 @@ func (n *Node) watchFeed(now time.Time) {
 	if hasFailed && waited >= longDataWait && now.Sub(k.savedWaiting).Abs() >= longDataWait {
 		k.due = true
 	}
-	if waited >= longDataWait || waited >= usualFeedWait && k.due {
+	if waited >= longDataWait || waited >= usualFeedWait && k.due && n.hasCheckedGradients() {
 		n.saveWhileWaiting(now)
 	}
 }

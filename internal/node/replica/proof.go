@@ -69,7 +69,7 @@ func (n *Node) compareDone() {
 		return
 	}
 	n.proof.compared, n.proof.sums = n.state.Transition, n.proof.sent
-	if g.view.World() > 1 && g.spotCheckedAt != n.state.Step {
+	if !n.hasCheckedGradients() {
 		return
 	}
 	n.proof.sound, n.proof.auditStep = n.state.Transition, n.state.Step
@@ -80,6 +80,11 @@ func (n *Node) compareDone() {
 	n.planPostponedSave()
 	n.trySave()
 	n.offerState()
+}
+
+// hasCheckedGradients reports whether spot checks have followed the last update, or the view has no other member.
+func (n *Node) hasCheckedGradients() bool {
+	return n.gen.view.World() == 1 || n.gen.spotCheckedAt == n.state.Step
 }
 
 // audits reports whether the headers of the running attempt compare the whole state.

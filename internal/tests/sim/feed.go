@@ -12,6 +12,7 @@ import (
 
 // feedWriter is the program that writes the feed of a workload. Like the Python package, it waits while too many of its
 // batches have asked for a checkpoint in vain, and it begins an epoch only once the reader has the one before.
+// It waits for no checkpoint between the batches that one state change pools.
 // It deletes the batches up to each one whose checkpoint it has.
 type feedWriter struct {
 	covered      uint64        // the batches before the latest checkpoint
@@ -125,7 +126,7 @@ func (c *Cluster) hasWritten(number uint64) bool {
 	}
 	for earlier := range number {
 		b := c.workload.feed.Batch(earlier)
-		if b.Has(batches.Saves) && earlier >= w.covered {
+		if b.Has(batches.Saves) && earlier >= w.covered && earlier < c.workload.firstOfChange[number] {
 			uncovered++
 		}
 		if b.Has(batches.IsLast) && b.Has(batches.Validates) == c.workload.Task.Feed.Validation {

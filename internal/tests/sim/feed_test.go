@@ -41,8 +41,13 @@ func completeWorkload(t *testing.T, w *Workload, feed [][]byte) {
 		t.Fatal(err)
 	}
 	defer solo.Close()
-	step.SetFeed(solo, func(number uint64) (*batches.Batch, error) { return w.feed.Batch(number), nil })
+	var first uint64 // batch of the running state change
+	step.SetFeed(solo, func(number uint64) (*batches.Batch, error) {
+		w.firstOfChange = append(w.firstOfChange, first)
+		return w.feed.Batch(number), nil
+	})
 	for ; !solo.Done(); solo.Commit() {
+		first = uint64(len(w.firstOfChange))
 		if _, err := solo.Compute(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +74,7 @@ func pooledWorkloads(t *testing.T) []*Workload {
 	return []*Workload{
 		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 3, Epochs: 12}),
 		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 2, Coupled: true, Epochs: 10}),
-		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 4, Epochs: 14, More: "sync: {local_steps: 1}"}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 4, Epochs: 14, More: "sync: {local_steps: 1, bits: 6}"}),
 		fedWorkload(t, testjobs.Fed{Training: true, Validation: true, Pooled: 3, Epochs: 12, Seed: 5}),
 		fedWorkload(t, testjobs.Fed{Training: true, Pooled: 2, LocalSteps: 2, Epochs: 16, Seed: 6}),
 	}
@@ -226,4 +231,27 @@ func TestABitThatFlipsDuringAWaitForTheFeedIsNotSaved(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A periodic checkpoint is due, but the batch for its audit is late.
+func TestAWrongGradientIsNotSavedWhileTheWriterIsSlow(t *testing.T) {
+	t.Parallel()
+	w := fedWorkload(t, testjobs.Fed{Training: true, Epochs: 20, Seed: 3})
+	due := uint64(w.Task.Job.Checkpoint.EverySteps)
+	mustRun(t, quietOptions(1, w, 3), func(c *Cluster) {
+		awaitStep := func(step uint64) {
+			hasStep := func(p *process) bool { return p.state().Step == step }
+			c.await(time.Minute, "a step", func() bool { return c.anyRunning(hasStep) })
+		}
+		c.begin(3)
+		awaitStep(due - 1)
+		flip := &bitFlip{node: c.process("node-1"), what: "all gradients", gradient: true, element: 3, bit: 20}
+		c.checks.flipped = flip
+		awaitStep(due)
+		if !flip.spent || c.anyRunning(func(p *process) bool { return p.state().Feed.Pauses }) {
+			c.failf("step %d has no wrong gradient, or a pause audits it", due)
+		}
+		c.stallFeedFor(3 * time.Second)
+		c.await(time.Minute, "the rollback", flip.hasRolledBack)
+	})
 }

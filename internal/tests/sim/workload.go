@@ -28,7 +28,8 @@ type Workload struct {
 
 	train, validation []uint64 // ids of all samples
 
-	feed *batches.Block // all its batches; nil without a feed
+	feed          *batches.Block // all its batches; nil without a feed
+	firstOfChange []uint64       // for each batch, the first one of the state change that consumes it
 
 	relatives   []*Workload // see adoption.go
 	interrupted [][32]byte  // as in adoption.Meeting
