@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
 )
@@ -106,14 +107,14 @@ func (v *variable) load(elements []float32) program.Tensor {
 	if v.Shape.Type == program.Float32 {
 		return program.Tensor{Shape: v.Shape, Data: tensors.Bytes(elements)}
 	}
-	most := float32(math.MaxUint8)
-	if v.Shape.Type == program.Bool {
-		most = 1
-	}
 	t := program.NewTensor(v.Shape)
+	if v.Shape.Type == program.Bool { // it may be large, as the mask of an attention is
+		kernel.CompareScalar(t.Data, kernel.GreaterOrEqual, elements, 1)
+		return t
+	}
 	for i, x := range elements {
 		if x > 0 { // a foreign checkpoint may have any number here
-			t.Data[i] = byte(min(x, most))
+			t.Data[i] = byte(min(x, math.MaxUint8))
 		}
 	}
 	return t
