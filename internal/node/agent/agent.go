@@ -122,17 +122,18 @@ type agent struct {
 	started time.Time
 	returns int // number of earlier incarnations of this node that were expelled
 
-	host      *replica.Host
-	turn      sync.Mutex // held by the goroutine that handles events: see finish
-	queue     *queue     // functions for the loop
-	group     *rpc.Group // of the running view; nil if there is none
-	engine    *step.Engine
-	pool      *step.Pool // the threads of engine
-	saver     *saver
-	reads     *retrier            // of samples
-	inbox     *inbox.Inbox        // nil unless the task has a feed
-	donor     replica.DonorLimits // see checkMemory
-	heldUnits int                 // that it has memory for: see step.Task.Room
+	host        *replica.Host
+	turn        sync.Mutex // held by the goroutine that handles events: see finish
+	queue       *queue     // functions for the loop
+	group       *rpc.Group // of the running view; nil if there is none
+	engine      *step.Engine
+	pool        *step.Pool // the threads of engine
+	saver       *saver
+	reads       *retrier            // of samples
+	inbox       *inbox.Inbox        // nil unless the task has a feed
+	donor       replica.DonorLimits // see checkMemory
+	lacksCopies bool                // it has no memory for the copies of a large state that standby needs
+	heldUnits   int                 // that it has memory for: see step.Task.Room
 
 	// For a task with remote shards.
 	lenders     atomic.Pointer[[]replica.Lender] // of the last computation

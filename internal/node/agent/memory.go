@@ -38,15 +38,18 @@ func DataBytes(t *step.Task) int64 {
 	return max(0, int64(heap.HeapAlloc)-t.HeapBytes()-programHeap)
 }
 
-// checkMemory returns a *memlimit.Error if this node and its dataset can't fit into memory. Log entries for learners get what is left.
+// checkMemory returns a *memlimit.Error if this node and its dataset can't fit into memory.
+// What is left goes to log entries for learners, and to the copies of a large state that standby needs.
 func (a *agent) checkMemory() error {
 	data := DataBytes(a.task)
 	if a.cfg.Epoch != nil {
 		data += a.task.EpochCopyBytes(!a.cfg.WithoutGradient)
 	}
 	world := a.plannedWorld()
-	if left := memlimit.Bytes() - data - a.task.Resident(a.cfg.Threads, max(world, 2)); left < max(64<<20, 3*a.task.StateBytes()) {
+	left := memlimit.Bytes() - data - a.task.Resident(a.cfg.Threads, max(world, 2))
+	if left < max(64<<20, 3*a.task.StateBytes()) {
 		a.donor.EntryBytes = int(max(left, 1))
+		a.lacksCopies = a.task.StateBytes() > step.LargeState
 	}
 	a.heldUnits = a.task.Room(a.cfg.Threads, world, data)
 	return a.task.CheckNodes(a.cfg.Threads, 1, world, data)
@@ -59,6 +62,9 @@ func (a *agent) logMemory() {
 		a.log.Info(fmt.Sprintf(text, a.heldUnits, a.task.HeldUnits()))
 	} else if note := a.engine.MemoryNote(); note != "" {
 		a.log.Info(note)
+	}
+	if a.lacksCopies && !a.cfg.NoStandby && a.plannedWorld() > 1 {
+		a.log.Info("this node has no memory for copies of the state, so no node goes on standby, even on a slow link")
 	}
 }
 

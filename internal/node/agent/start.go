@@ -166,7 +166,8 @@ func (a *agent) start(s *step.State) error {
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: expect, ExpectFor: expectFor,
 		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory, Returned: a.returns > 0,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
-		Standby: !a.cfg.NoStandby, EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient, Store: a.saver.store, Donor: a.donor,
+		Standby: !a.cfg.NoStandby && !a.lacksCopies, Store: a.saver.store, Donor: a.donor,
+		EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient,
 		OfferEpoch: a.epochOfferer(), Feed: a.openFeed(), CanResume: a.cfg.canResume, Interrupted: a.cfg.Interrupted,
 	}, s, a)
 	a.self.Finished = a.host.Node().Ended()

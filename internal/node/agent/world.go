@@ -187,6 +187,7 @@ func (a *agent) Report(e report.Event) {
 	case report.EventWaiting:
 		a.diagnoseNetwork()
 	case report.EventStandbySync:
+		a.freeMemory()
 		a.catchUpOnStandby(e.Time)
 	case report.EventView, report.EventLost, report.EventJoined, report.EventLeft, report.EventStandbyLost:
 		if now := time.Now(); a.statusDue(now) { // whoever acts on the new view must not get the members of the old one

@@ -66,7 +66,7 @@ type HostConfig struct {
 	Donor     DonorLimits
 	Base      Base
 	Even      bool // split microbatches evenly regardless of speed
-	Standby   bool // this node allows stragglers to go on standby
+	Standby   bool // this node allows stragglers to go on standby, and has the memory for a further state
 	Stay      bool // after the run is finished, the node serves the final state until Leave
 
 	Interrupted [][32]byte // as in adoption.Meeting
@@ -104,7 +104,7 @@ func addTraffic(c *report.Counters, p wire.GroupProgress) {
 // time.
 func NewHost(cfg HostConfig, s *step.State, w World) *Host {
 	large := cfg.Large || cfg.Task.StateBytes() > step.LargeState
-	canRehearse := !large && cfg.Self.Room == 0 // standby needs a copy of the state, and the memory for any share
+	canRehearse := cfg.Self.Room == 0 // standby needs the memory for any share
 	cfg.Self.Transition, cfg.Self.MayStandBy = s.Transition, cfg.Standby && canRehearse
 	vc := view.DefaultConfig(cfg.Self)
 	vc.MinNodes, vc.Expect = cmp.Or(cfg.MinNodes, cfg.Task.Job.MinNodes), cfg.Expect

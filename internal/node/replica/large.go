@@ -16,7 +16,7 @@ import (
 //	checkpoint    written from a copy, while training continues   written from the state, while the next commit waits
 //	rollback      to that copy                                    to the newest checkpoint
 //	join          a copy and log entries, in the background       the state itself, while the members wait
-//	standby       periodic copies                                 never
+//	standby       periodic copies                                 likewise, if the node has memory to spare
 
 // pausedCommit is a successful attempt that is not applied yet, because the state is being written.
 type pausedCommit struct {

@@ -155,7 +155,8 @@ func (n *Node) restoreSound() bool {
 	case k.version == noVersion:
 		return false
 	case k.large():
-		return n.reloadSound()
+		isCurrent := k.version == n.state.Transition // as on standby, where the node may have no checkpoint
+		return isCurrent && step.IsIntact(n.state, k.sums, n.parallel) || n.reloadSound()
 	case !step.IsIntact(k.spare, k.sums, n.parallel):
 		return false
 	}

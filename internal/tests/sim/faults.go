@@ -223,7 +223,7 @@ func Draw(seed uint64, loads []*Workload) Options {
 	if !o.Flip && !o.OnlyUnreachable && newRand(seed, 0x57b1).IntN(3) == 0 { // a flip in a node that trains alone may escape its spot checks
 		o.withStandby()
 	}
-	o.Large = !o.Standby && newRand(seed, 0x1a26).IntN(4) == 0
+	o.Large = newRand(seed, 0x1a26).IntN(4) == 0
 	canValidateBase := o.Workload.Task.ScoredSplit() != "" && o.Workload.Task.Validation != nil
 	o.Base = canValidateBase && newRand(seed, 0xba5e).IntN(3) == 0
 	o.sometimesSlow()

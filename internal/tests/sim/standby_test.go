@@ -30,6 +30,7 @@ var (
 func standbyOptions(seed uint64, w *Workload, nodes int) Options {
 	o := quietOptions(seed, w, nodes)
 	o.Standby, o.Compute, o.StateWait = true, standbyCompute, 10*time.Minute
+	o.Large = seed%3 == 2
 	return o
 }
 
@@ -348,6 +349,9 @@ func TestANodeOnStandbyFindsAWrongGradientOfALoneNode(t *testing.T) {
 		})
 		if count(r.Trace, "which trains alone, computed the gradient") == 0 || r.Finished != 3 {
 			t.Errorf("no spot check has failed, or only %d nodes have the final state", r.Finished)
+		}
+		if count(r.Trace, "to step 0, the last state") > 0 {
+			t.Error("a node has discarded the state that it had copied")
 		}
 	})
 }
