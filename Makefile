@@ -378,7 +378,8 @@ keras-jax: build bin/.keras/installed ## the part of keras with JAX
 
 .PHONY: keras-tensorflow
 keras-tensorflow: build bin/.keras/installed ## the part of keras with TensorFlow
-	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_{capture_tensorflow,losses,tensorflow,pooling,ties,traced_programs}.py \
+	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_{capture_tensorflow,losses,tensorflow,ties,traced_programs}.py \
+		python/tests/test_pooling{,_tensorflow}.py \
 		python/tests/test_check{,_table,_tensorflow}.py python/tests/test_{,upgrade_}batches.py \
 		python/tests/test_table.py::test_preprocessing python/tests/test_tracing.py::test_a_step_in_tensorflow
 

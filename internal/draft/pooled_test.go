@@ -22,16 +22,13 @@ func TestPooledBatchesSendNoLessThanTheLinkAllows(t *testing.T) {
 	shortEpochs, tinyEpochs := layers, layers
 	shortEpochs.epochSteps, tinyEpochs.epochSteps = 63, 16
 	exact, quantized := job.Sync{}, job.Sync{LocalSteps: 1}
-	withBits := func(bits int) job.Sync { return job.Sync{LocalSteps: 1, Bits: bits} }
 	for name, c := range map[string]struct {
 		step userStep
 		may  scope
 		link Link
 		want job.Sync
 	}{
-		"a small gradient":           {uNetStep, layers, 10 * Gigabit, exact},
-		"the link hides 8 bits":      {uNetStep, layers, Gigabit, withBits(8)},
-		"it hides 6 bits":            {uNetStep, layers, 250 * megabit, withBits(6)},
+		"a small gradient":           {uNetStep, layers, Gigabit, exact},
 		"the same on a slow link":    {uNetStep, layers, 100 * megabit, quantized},
 		"only latency":               {userStep{batch: 32, gradient: 100, passes: 1e-6}, layers, Gigabit, exact},
 		"a light network":            {mobileNetStep, layers, Gigabit, quantized},
@@ -71,7 +68,7 @@ func TestAGradientThatAPooledStepUsesItselfIsPricedAsExact(t *testing.T) {
 
 	gan := mobileNetStep
 	gan.earlySums = []int{10e6}
-	if p := planPooled(gan, scope{mayQuantize: true}, 8, Gigabit); p.Sync != nil && p.Sync.Bits < job.MostBits {
+	if p := planPooled(gan, scope{mayQuantize: true}, 8, Gigabit); p.Sync != nil {
 		t.Errorf("got the sync %+v, although the exact gradient takes most of the time", p.Sync)
 	}
 }

@@ -201,6 +201,19 @@ def test_hooks_count_batches_and_an_interrupted_fit_resumes(loss: Any, tmp_path:
     assert len(list(tmp_path.glob("fit-*"))) == 1
 
 
+@pytest.mark.parametrize(("loss", "is_fed"), [("mse", False), ("mse", True), (own_mse, False), (own_mse, True)])
+def test_a_plateau_lowers_the_rate_and_then_stops_with_the_best_weights(loss: Any, is_fed: bool) -> None:
+    x, y = samples(5 * BATCH)
+    never_better = {"monitor": "val_loss", "min_delta": 1e9}
+    lowering = callbacks.ReduceLROnPlateau(factor=0.5, patience=1, **never_better)
+    stopping = callbacks.EarlyStopping(patience=3, restore_best_weights=True, **never_better)
+    model, peer = (network(optimizers.Adam(0.01), loss) for _ in range(2))
+    history = fit(model, **data(x, y, is_fed), epochs=9, callbacks=[lowering, stopping], **FAST_LINK).history
+    np.testing.assert_allclose(history["learning_rate"], [0.01, 0.01, 0.005, 0.0025], rtol=1e-6)
+    fit(peer, **data(x, y, is_fed), epochs=1, **FAST_LINK)
+    np.testing.assert_array_equal(flat(model.weights), flat(peer.weights))
+
+
 def test_a_source_that_fails_within_an_update_ends_the_fit() -> None:
     def failing() -> Iterator[tuple[Any, Any]]:
         yield from batches(*samples(7 * BATCH))
