@@ -27,6 +27,7 @@ func TestMistakesInSync(t *testing.T) {
 
 func TestTheDefaultMicrobatchSuitsTheVirtualWorkers(t *testing.T) {
 	for text, want := range map[string]int{
+		"sync: {virtual_workers: 2, bits: 8}":              32,
 		"sync: {virtual_workers: 2}":                       32,
 		"sync: {virtual_workers: 8}":                       16,
 		"sync: {virtual_workers: 2}\nbatch: {global: 100}": 25,
@@ -41,5 +42,23 @@ func TestTheDefaultMicrobatchSuitsTheVirtualWorkers(t *testing.T) {
 		if m, err := Restore(j.Canonical()); err != nil || !bytes.Equal(m.Canonical(), j.Canonical()) || *m.Sync != *j.Sync {
 			t.Errorf("%s is restored as another job (%v)", text, err)
 		}
+	}
+}
+
+func TestOnlyMoreBitsThanTheDefaultMakeAnotherJob(t *testing.T) {
+	t.Parallel()
+	canonical := func(bits string) []byte {
+		j, err := Parse("job.yaml", []byte(pretrained+"sync: {local_steps: 1"+bits+"}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return j.Canonical()
+	}
+	usual := canonical("")
+	if bytes.Contains(usual, []byte("bits")) || !bytes.Equal(canonical(", bits: 4"), usual) {
+		t.Errorf("the default has changed the canonical form: %s", usual)
+	}
+	if bytes.Equal(canonical(", bits: 8"), usual) {
+		t.Error("a job with 8 bits has the canonical form of one with 4")
 	}
 }

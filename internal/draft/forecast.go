@@ -123,15 +123,15 @@ func newForecast(j *job.Job, w Work, l layout) forecast {
 
 // exchange returns the seconds in which the machines exchange the parameters of a job once.
 func (l layout) exchange(j *job.Job, w Work) float64 {
-	bits := quantizedBits + l.extraBits
+	bits := quantizedBits
 	switch {
 	case l.localSteps == 0:
 		bits = exactBits
 	case l.units() > l.workers(), l.localSteps > 1 && j.Lora != nil:
-		bits = summedBits + l.extraBits
+		bits = summedBits
 	}
 	params, inRows := float64(w.Params), float64(w.RowParams*float64(l.batch.Global))
-	dense := params/packingRate + l.link.seconds(float64(bits)*params)
+	dense := params/packingRate + l.link.seconds(float64(bits+l.extraBits)*params)
 	return dense + inRows/rowRate + min(l.link, rowLink).seconds(float64(bits)*inRows)
 }
 

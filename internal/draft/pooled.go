@@ -52,8 +52,12 @@ func planPooled(s userStep, may scope, machines int, link Link) BatchPlan {
 			chosen, gain = l, other
 		}
 	}
-	for bits := job.MostBits; may.mayQuantize && bits >= job.LeastBits; bits-- {
-		consider(exact.quantized(bits))
+	if may.mayQuantize {
+		consider(exact.quantized(job.LeastBits))
+	}
+	// Steps in between would make the plan change with small changes of a batch, as with the lengths of texts.
+	if chosen != exact {
+		consider(exact.quantized(job.MostBits))
 	}
 	length := min(epochSteps, longestRoundOn(link)) // a pooled round ends with its epoch
 	if may.fedBytes > 0 {

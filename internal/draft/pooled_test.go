@@ -21,7 +21,7 @@ func TestPooledBatchesSendNoLessThanTheLinkAllows(t *testing.T) {
 	layers := scope{mayQuantize: true, mayRound: true, epochSteps: 800, epochs: 20}
 	shortEpochs, tinyEpochs := layers, layers
 	shortEpochs.epochSteps, tinyEpochs.epochSteps = 63, 16
-	exact, quantized := job.Sync{}, job.Sync{LocalSteps: 1}
+	exact, quantized, finer := job.Sync{}, job.Sync{LocalSteps: 1}, job.Sync{LocalSteps: 1, Bits: 8}
 	for name, c := range map[string]struct {
 		step userStep
 		may  scope
@@ -29,6 +29,7 @@ func TestPooledBatchesSendNoLessThanTheLinkAllows(t *testing.T) {
 		want job.Sync
 	}{
 		"a small gradient":           {uNetStep, layers, Gigabit, exact},
+		"a link that hides 8 bits":   {uNetStep, layers, 500 * megabit, finer},
 		"the same on a slow link":    {uNetStep, layers, 100 * megabit, quantized},
 		"only latency":               {userStep{batch: 32, gradient: 100, passes: 1e-6}, layers, Gigabit, exact},
 		"a light network":            {mobileNetStep, layers, Gigabit, quantized},

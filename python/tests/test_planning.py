@@ -8,6 +8,7 @@ import keras
 import pytest
 from common import fit, flat, floats, hash_of, stack
 from dlnode._data import _blocks
+from dlnode._run import _job_file
 from dlnode._run._gain import little_gain
 from dlnode._run._process import Placement
 from dlnode.keras._announcements import few_updates
@@ -35,6 +36,13 @@ def test_a_feed_never_waits_for_a_checkpoint_within_a_round(monkeypatch: Any, ca
 
     assert train() == train(nodes=3, flags=["--no-standby"])
     assert "4 workers take up to 43 steps each" in capsys.readouterr().err
+
+
+def test_a_link_that_hides_8_bits_gets_them(tmp_path: Path, capsys: Any) -> None:
+    model = stack((4096, 8), layers.Dense(32, "relu"), layers.Dense(1))
+    fit(model, floats(8, 4096, 8), floats(8, 4096, 1), batch_size=4, machines=2, link="30Mbit", dir=tmp_path)
+    assert "rounded to 8 bits" in capsys.readouterr().err
+    assert _job_file.read(tmp_path / "fit-1" / "job.yaml")["sync"]["bits"] == 8
 
 
 def own_mse(truth: Any, guess: Any) -> Any:

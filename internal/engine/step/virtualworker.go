@@ -17,8 +17,8 @@ import (
 //	virtual worker 1 ──► quantize ──┼─► exact sum ──► mean ──► quantize ──► all nodes
 //	virtual worker 2 ──► quantize ──┘
 //
-// Partial sums are never quantized: they depend on which node had which virtual workers. Package packing encodes quantized vectors
-// in about one bit more per element than sync.bits.
+// Partial sums are never quantized: they depend on which node had which virtual workers. Package packing encodes an
+// element of 4 bits in five, and one of 8 bits in ten.
 
 // virtualWorkers provides the methods that the schemes with virtual workers share.
 type virtualWorkers struct{}

@@ -44,7 +44,7 @@
 //
 // # Quantized vectors
 //
-// A job with sync sends vectors of four bits per element, which take five in this format. For slow
+// By default, a job with sync sends vectors of four bits per element, which take five in this format. For slow
 // links, [Coder] writes them in a second format, with a Huffman code. The decoders read both.
 package packing
 

@@ -208,8 +208,8 @@ func (n *Node) planFeedSave() {
 }
 
 // watchFeed saves the state during a long wait for a batch. The writer may be waiting for a checkpoint, so one that has
-// failed is soon due again. It waits after a pause, which has checked all gradients, so a checkpoint that is due then
-// is not delayed that long. Any other waits for its audit, which comes with the next batch.
+// failed is soon due again. A checkpoint that is due is written after a short wait if this view has checked all
+// gradients, as in the pause after which a writer waits. Otherwise the next batch may still come for its audit.
 func (n *Node) watchFeed(now time.Time) {
 	k, waited := &n.snapshots, n.waitedForBatch(now)
 	n.guardWaitingState(waited)

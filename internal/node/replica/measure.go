@@ -8,6 +8,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/view"
 	"github.com/dlnode/dlnode/internal/node/speedup"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -272,7 +273,7 @@ func jobCosts(t *step.Task) speedup.Job {
 	j := speedup.Job{Params: step.ExchangedLen(t), Rounds: t.Job.Optimizer != nil && slices.Contains([]string{"adam", "adamw"}, t.Job.Optimizer.Kind())}
 	j.Exchanges, j.IsPooled = t.Exchanges(), t.Job.Batch.Pooled > 0
 	if s := t.Job.Sync; s != nil {
-		j.LocalSteps = max(1, s.LocalSteps)
+		j.LocalSteps, j.ExtraBits = max(1, s.LocalSteps), s.Precision()-job.LeastBits
 	}
 	if t.Job.Lora != nil && j.LocalSteps <= 1 { // its learning rate may be too high for rounds
 		j.Rounds = false

@@ -57,6 +57,7 @@ type Node struct {
 type Job struct {
 	Params     int  // elements of the vector that an update sums
 	LocalSteps int  // of its sync section; 0 without one
+	ExtraBits  int  // of its quantized gradients, beyond 4
 	Rounds     bool // the job can have more than one local step without any other change
 	IsPooled   bool // the units of an update are the batches of several steps
 	Exchanges  int  // within the passes of a step: see step.Task.Exchanges
@@ -66,12 +67,13 @@ type Job struct {
 const (
 	exactBytes     = 6
 	quantizedBytes = 1.34
+	bytesPerBit    = 0.33 // for each of Job.ExtraBits
 )
 
 // LinkTime returns Node.Link for a link with the given rate in bytes per second.
 func (j Job) LinkTime(rate float64) float64 {
 	if j.LocalSteps > 0 {
-		return quantizedBytes * float64(j.Params) / rate
+		return (quantizedBytes + float64(bytesPerBit*float64(j.ExtraBits))) * float64(j.Params) / rate
 	}
 	return exactBytes * float64(j.Params) / rate
 }

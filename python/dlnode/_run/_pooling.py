@@ -48,7 +48,10 @@ class Pooling:
         steps, bits = sync.get("local_steps", 0), sync.get("bits", 4)
         if steps > 1:
             text = f"{self.batches} workers take up to {steps} steps each on their own batches of {size} samples"
-            return f"with machines=, {text}, and then average their weights, because the link is too slow for more"
+            return (
+                f"with machines=, {text}, because the link is too slow for more. Their changes are then rounded to "
+                f"{bits} bits, averaged, and applied with a momentum that replaces Adam's beta_1"
+            )
         factors = dict.fromkeys(
             f"{self.rate_factor(is_sgd):.3g} times the program's "
             f"once its optimizer has made {self.warmup(is_sgd)} updates"
