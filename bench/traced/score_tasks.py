@@ -42,6 +42,7 @@ class Task:
     steps_per_epoch: int = 256
     has_schedule: bool = False  # that ends with the fit, so that a shorter fit is no prefix of a longer one
     is_in_mean: bool = True
+    link: str = "1Gbit"  # for which the cluster's fit is planned
 
 
 def _mnist(data: Path, part: str, count: int) -> tuple[Any, Any]:
@@ -118,7 +119,7 @@ def digits(setting: Setting) -> Program:
     rate = keras.optimizers.schedules.CosineDecay(0.01, setting.batches)
     model.compile(keras.optimizers.SGD(rate, momentum=0.9), "sparse_categorical_crossentropy", metrics=["accuracy"])
     samples = tf.data.Dataset.from_tensor_slices(_mnist(setting.data, "train", 60_000))
-    x = samples.shuffle(60_000).repeat().map(shifted).batch(32).prefetch(16)
+    x = samples.shuffle(60_000).repeat().map(shifted, tf.data.AUTOTUNE).batch(32).prefetch(16)
     held_out = _mnist(setting.data, "t10k", 2 * VALIDATION_SAMPLES)
     return Program(model, {"x": x, "shuffle": False, "validation_data": held_out, "validation_batch_size": 32})
 
@@ -169,12 +170,12 @@ def _language_model(optimizer: Any) -> Any:
     return model
 
 
-def _next_characters(text: bytes, count: int) -> dict[str, Any]:
+def _next_characters(text: bytes, count: int, context: int = CONTEXT) -> dict[str, Any]:
     """Return the arguments of fit for so many windows of a text. Its last tenth is held out."""
     characters = np.minimum(np.frombuffer(text, "u1"), CHARACTERS - 1).astype("int32")
 
     def windows(part: Any, count: int) -> tuple[Any, Any]:
-        places = np.linspace(0, len(part) - CONTEXT - 1, count, dtype=int)[:, None] + np.arange(CONTEXT)
+        places = np.linspace(0, len(part) - context - 1, count, dtype=int)[:, None] + np.arange(context)
         return part[places], part[places + 1]
 
     training, held_out = np.split(characters, [len(characters) * 9 // 10])
@@ -244,6 +245,33 @@ def gan(setting: Setting) -> Program:
     return Program(model, arguments, lambda: _frechet_distance(held_out, model.generator(codes).numpy()))
 
 
+def _dense_autoencoder(setting: Setting, rate: Any) -> Program:
+    body = layers.Dense(128, "relu"), layers.Dense(16), layers.Dense(128, "relu"), layers.Dense(28 * 28, "sigmoid")
+    model = keras.Sequential([keras.Input((28 * 28,)), *body])
+    model.compile(keras.optimizers.Adam(rate), "binary_crossentropy")
+    parts = ("train", 7 * 256 * 32), ("t10k", VALIDATION_SAMPLES)
+    x, held_out = (_mnist(setting.data, part, count)[0].reshape(count, -1) for part, count in parts)
+    return Program(model, {"x": x, "y": x, "batch_size": 32, "validation_data": (held_out, held_out)})
+
+
+def dense(setting: Setting) -> Program:
+    """A small autoencoder of dense layers for MNIST, with Adam."""
+    return _dense_autoencoder(setting, 1e-3)
+
+
+def dense_cosine(setting: Setting) -> Program:
+    """The same with a cosine schedule."""
+    return _dense_autoencoder(setting, keras.optimizers.schedules.CosineDecay(1e-3, setting.batches))
+
+
+def gru(setting: Setting) -> Program:
+    """A small GRU that predicts the characters of Shakespeare's plays from at most 16 others, with Adam."""
+    body = layers.Embedding(CHARACTERS, 24), layers.GRU(64, return_sequences=True), layers.Dense(CHARACTERS, "softmax")
+    model = keras.Sequential([keras.Input((16,), dtype="int32"), *body])
+    model.compile("adam", "sparse_categorical_crossentropy")
+    return Program(model, _next_characters((setting.data / "tinyshakespeare.txt").read_bytes(), 14 * 256 * 32, 16))
+
+
 TASKS = {
     "autoencoder": Task(autoencoder),
     "digits": Task(digits, has_schedule=True),
@@ -251,4 +279,8 @@ TASKS = {
     "shakespeare": Task(shakespeare),
     "fine_tuning": Task(fine_tuning, epochs=16, steps_per_epoch=32, is_in_mean=False),
     "gan": Task(gan, is_in_mean=False),
+    # The rules of machines= are chosen on these, which take seconds.
+    "dense": Task(dense, is_in_mean=False),
+    "dense_cosine": Task(dense_cosine, has_schedule=True, is_in_mean=False),
+    "gru": Task(gru, is_in_mean=False),
 }

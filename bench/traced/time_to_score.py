@@ -1,6 +1,6 @@
 """Compares the times to a validation score of Keras programs with `machines=8` and on one machine.
 
-    KERAS_BACKEND=tensorflow time_to_score.py train DIRECTORY DATA TASK SEED [--epochs N] [--steps N]
+    KERAS_BACKEND=tensorflow time_to_score.py train DIRECTORY DATA TASK SEED [--epochs N] [--steps N] [--link L]
     KERAS_BACKEND=tensorflow time_to_score.py program DIRECTORY DATA TASK SEED
     KERAS_BACKEND=tensorflow time_to_score.py report DIRECTORY
 
@@ -74,7 +74,8 @@ def fit_once(task: Task, data: Path, directory: Path, seed: int, machines: int, 
     model, arguments, score = build(task, data, directory, seed)
     before, start = score() if score else 0, time.perf_counter()
     callbacks = [] if score or target is None else [StopAt(target)]
-    history = dlnode.keras.fit(model, **arguments, callbacks=callbacks, machines=machines, dir=directory / name)
+    plan = {"machines": machines, "link": task.link} if machines > 1 else {}
+    history = dlnode.keras.fit(model, **arguments, callbacks=callbacks, **plan, dir=directory / name)
     seconds = time.perf_counter() - start
     losses = [before, score()] if score else history.history["val_loss"]
     curve = Curve(task.steps_per_epoch, losses, not score, history.model_sha256, seconds)
@@ -158,13 +159,14 @@ def main() -> None:
         command.add_argument("seed", type=int)
         command.add_argument("--epochs", type=int, help="instead of the task's, for a trial in another directory")
         command.add_argument("--steps", type=int, help="of an epoch, likewise")
+        command.add_argument("--link", help="for which machines= plans, likewise")
     arguments = parser.parse_args()
     if arguments.command == "report":
         report(arguments.directory)
         return
     task = TASKS[arguments.task]
     task = replace(task, epochs=arguments.epochs or task.epochs)
-    task = replace(task, steps_per_epoch=arguments.steps or task.steps_per_epoch)
+    task = replace(task, steps_per_epoch=arguments.steps or task.steps_per_epoch, link=arguments.link or task.link)
     directory = arguments.directory.resolve() / arguments.task / f"seed-{arguments.seed}"
     if arguments.command == "train":
         train(task, arguments.data, directory, arguments.seed)
