@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/testutil/rig"
@@ -42,21 +43,25 @@ checkpoint: {every_steps: 0}
 
 var limitedRuns = flag.Int("limited-runs", 1, "number of runs of two nodes whose memory is limited to the estimate")
 
+func twoCgroups(t *testing.T) (groups [2]*rig.Cgroup) {
+	for k := range groups {
+		g, err := rig.NewCgroup()
+		if err != nil {
+			t.Skip("needs cgroups: ", err)
+		}
+		groups[k] = g
+		cleanUp(t, g.Close)
+	}
+	return groups
+}
+
 // Frames are packed between machines. With one microbatch for each node a gradient is complete at once, and with two the sum is in use.
 func TestNoNodeIsKilledWithinTheEstimate(t *testing.T) {
 	needPlainProgram(t)
 	for i := range *limitedRuns {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			machines := newNetwork(t, 2)
-			var groups [2]*rig.Cgroup
-			for k := range groups {
-				g, err := rig.NewCgroup()
-				if err != nil {
-					t.Skip("needs cgroups: ", err)
-				}
-				groups[k] = g
-				cleanUp(t, g.Close)
-			}
+			groups := twoCgroups(t)
 			o := office{newFleet(t, job{name: "large", yaml: fmt.Sprintf(`data: {synthetic: {samples: 16, test_samples: 8, features: 64, classes: 4}}
 model: [{dense: {units: 4200, activation: relu}}, {dense: {units: 4200, activation: relu}}, {dense: {units: 4, activation: softmax}}]
 loss: sparse_categorical_crossentropy
@@ -74,5 +79,32 @@ epochs: 1
 			}
 			t.Logf("limit %s MB, used %d and %d MB", m[1], a.PeakRSS()/1e6, b.PeakRSS()/1e6)
 		})
+	}
+}
+
+// One node would need 715 MB for this batch, and each of two needs 408 MB.
+func TestABatchThatFitsOnlyOnTwoNodesTrainsUnderTheirLimits(t *testing.T) {
+	needPlainProgram(t)
+	groups := twoCgroups(t)
+	f := newRun(t, job{name: "wide", yaml: `
+data: {synthetic: {samples: 96, test_samples: 4, features: 4096, shape: [64, 64, 1], classes: 4}}
+model:
+  - conv2d: {filters: 128, kernel_size: 1}
+  - batch_normalization: {synchronized: true}
+  - global_max_pooling2d
+  - dense: {units: 4, activation: softmax}
+loss: sparse_categorical_crossentropy
+batch: {global: 96, microbatch: 8}
+epochs: 2
+`})
+	for _, g := range groups {
+		check(t, g.LimitMemory(480e6))
+	}
+	for _, p := range f.launchEach(rig.Node{Through: groups[0].Exec()}, rig.Node{Through: groups[1].Exec()}) {
+		p.finish()
+		if !strings.Contains(p.log(), "so it cannot train alone") {
+			t.Errorf("%s does not say that it lacks the memory for the batch:\n%s", p.ID, p.log())
+		}
+		t.Logf("%s has used %d MB", p.ID, p.PeakRSS()/1e6)
 	}
 }
