@@ -105,7 +105,10 @@ def autoencoder(setting: Setting) -> Program:
 
 
 def digits(setting: Setting) -> Program:
-    """A CNN with batch normalization for MNIST, which tf.data augments. SGD has momentum and a cosine schedule."""
+    """A CNN with batch normalization for MNIST, which tf.data augments. SGD has momentum and a cosine schedule.
+
+    The threads of the map draw in any order, so two fits with one seed see other shifts.
+    """
 
     def block(filters: int) -> list[Any]:
         return [layers.Conv2D(filters, 3, padding="same", use_bias=False), layers.BatchNormalization(), layers.ReLU()]

@@ -46,11 +46,12 @@ func (a *agent) checkMemory() error {
 		data += a.task.EpochCopyBytes(!a.cfg.WithoutGradient)
 	}
 	world := a.plannedWorld()
-	left := memlimit.Bytes() - data - a.task.Resident(a.cfg.Threads, max(world, 2))
-	if left < max(64<<20, 3*a.task.StateBytes()) {
+	used, copies := data+a.task.Resident(a.cfg.Threads, max(world, 2)), 3*a.task.StateBytes()
+	if left := memlimit.Bytes() - used; left < max(64<<20, copies) {
 		a.donor.EntryBytes = int(max(left, 1))
-		a.lacksCopies = a.task.StateBytes() > step.LargeState
 	}
+	// Nodes that share a machine each have a part of its memory as their soft limit.
+	a.lacksCopies = a.task.StateBytes() > step.LargeState && memlimit.Soft()-used < copies
 	a.heldUnits = a.task.Room(a.cfg.Threads, world, data)
 	return a.task.CheckNodes(a.cfg.Threads, 1, world, data)
 }

@@ -81,7 +81,7 @@ func (n *Node) isNeeded(now time.Time) bool {
 func (n *Node) serveLimit() time.Duration {
 	trained := n.phases.Update + n.phases.Compute + n.phases.Reduce
 	if trained == 0 || n.views.Standbys() != nil {
-		return serveAtMost
+		return serveAtMost + time.Duration(len(n.views.Standbys()))*n.usualCopy()
 	}
 	return min(max(serveAtLeast+n.usualCopy(), trained/runShare), serveAtMost)
 }

@@ -66,7 +66,7 @@ type HostConfig struct {
 	Donor     DonorLimits
 	Base      Base
 	Even      bool // split microbatches evenly regardless of speed
-	Standby   bool // this node allows stragglers to go on standby, and has the memory for a further state
+	Standby   bool // this node allows stragglers to go on standby, and has the memory for its copies
 	Stay      bool // after the run is finished, the node serves the final state until Leave
 
 	Interrupted [][32]byte // as in adoption.Meeting

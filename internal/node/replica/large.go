@@ -10,7 +10,7 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// A node keeps no second copy of a large state (see step.LargeState). It spends time instead of memory:
+// A node keeps no lasting copy of a large state (see step.LargeState). It spends time instead of memory:
 //
 //	              small state                                     large state
 //	checkpoint    written from a copy, while training continues   written from the state, while the next commit waits

@@ -170,7 +170,8 @@ func (n *Node) choose(now time.Time) {
 		for _, f := range n.views.Standbys() {
 			all = append(all, f.Node())
 		}
-		n.views.Call(now, all, "a member requires all nodes to train (--no-standby)")
+		const reason = "a member requires all nodes to train (--no-standby), or lacks the memory for standby"
+		n.views.Call(now, all, reason)
 		return
 	}
 	steps := stepsAhead(n.task, n.state.Step)

@@ -46,6 +46,8 @@ func (n *Node) serveStandby(now time.Time, r wire.FollowRequest, p wire.Piece) (
 	switch {
 	case n.views.Fact().Entry == 0 || n.views.Fact().Standby:
 		return p, errors.New("this node is not training")
+	case n.snapshots.large() && !n.views.Fact().MayStandBy:
+		return p, errors.New("this node makes no copies of a large state")
 	case r.Begin && (needsNewer || now.Sub(c.askedAt) > minSilence):
 		c.wanted = true // nodes share a copy only while one of them reads it
 		return p, errNotYet
