@@ -163,7 +163,9 @@ func (cmd *jobPlanCommand) print(p draft.BatchPlan) {
 	if p.Limit != "" {
 		cmd.stdout.printf("# The number of nodes with work is at most %d, because %s.\n", p.Nodes, p.Limit)
 	}
-	if p.Gain.Factor > 0 {
+	if 0 < p.Gain.Factor && p.Gain.Factor < 1 {
+		cmd.stdout.printf("# Expect the machines to be slower than one, because of %s.\n", p.Gain.Bound)
+	} else if p.Gain.Factor > 0 {
 		cmd.stdout.printf("# Expect a speedup of about %.1f, bound by %s.\n", p.Gain.Factor, p.Gain.Bound)
 	}
 	if p.PooledGain > 0 {

@@ -49,8 +49,8 @@ class Pooling:
         if steps > 1:
             text = f"{self.batches} workers take up to {steps} steps each on their own batches of {size} samples"
             return (
-                f"with machines=, {text}, because the link is too slow for more. Their changes are then rounded to "
-                f"{bits} bits, averaged, and applied with a momentum that replaces Adam's beta_1"
+                f"with machines=, {text}, because the link is too slow to pool each step. Their changes are then "
+                f"rounded to {bits} bits, averaged, and applied with a momentum that replaces Adam's beta_1"
             )
         factors = dict.fromkeys(
             f"{self.rate_factor(is_sgd):.3g} times the program's "
@@ -63,5 +63,5 @@ class Pooling:
             "Schedules, weight decay, batch normalization and, with Adam, the second moment keep their pace in samples",
         ]
         if steps:
-            sentences.append(f"Gradients are rounded to {bits} bits to suit link=, which is 1Gbit by default")
+            sentences.append(f"Gradients are rounded to {bits} bits to suit link= (1Gbit if you give none)")
         return ". ".join(sentences)
