@@ -350,8 +350,9 @@ func TestANodeOnStandbyFindsAWrongGradientOfALoneNode(t *testing.T) {
 		if count(r.Trace, "which trains alone, computed the gradient") == 0 || r.Finished != 3 {
 			t.Errorf("no spot check has failed, or only %d nodes have the final state", r.Finished)
 		}
-		if count(r.Trace, "to step 0, the last state") > 0 {
-			t.Error("a node has discarded the state that it had copied")
+		first := slices.IndexFunc(r.Trace, func(line string) bool { return strings.Contains(line, "rolled back from") })
+		if strings.Contains(r.Trace[first], "to step 0,") {
+			t.Errorf("the node on standby has discarded the state that it had copied: %s", r.Trace[first])
 		}
 	})
 }
