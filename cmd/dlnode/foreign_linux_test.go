@@ -200,7 +200,8 @@ func linkToOutside(t *testing.T, path string) func(string) {
 	watch, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	check(t, err)
 	t.Cleanup(func() { check(t, unix.Close(watch)) })
-	_, err = unix.InotifyAddWatch(watch, outside, unix.IN_ALL_EVENTS)
+	// Each closing follows an opening. That of the read below comes late if another test forks meanwhile.
+	_, err = unix.InotifyAddWatch(watch, outside, unix.IN_ALL_EVENTS&^unix.IN_CLOSE)
 	check(t, err)
 	touched := func() bool {
 		n, _ := unix.Read(watch, make([]byte, 4096)) // fails if there is no event
