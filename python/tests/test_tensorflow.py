@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, regression, stack, tokens
-from dlnode.keras import DifferenceWarning, TranslationError
+from dlnode.keras import DifferenceWarning, TranslationError, _schedules
 from keras import layers
 
 pytestmark = pytest.mark.skipif(keras.backend.backend() != "tensorflow", reason="JAX is the reference")
@@ -100,3 +100,15 @@ def test_a_model_of_a_strategy_trains_and_continues_in_keras(optimizer: str, is_
         return model.fit(**arguments)
 
     assert_same_training(program, second=in_keras)
+
+
+def test_evaluating_a_schedule_often_logs_no_retracing(caplog: Any) -> None:
+    optimizer = keras.optimizers.SGD(keras.optimizers.schedules.CosineDecay(0.1, 10))
+    logger = tf.get_logger()
+    logger.addHandler(caplog.handler)
+    try:
+        rates = [_schedules.rate_at(optimizer, step) for step in range(11)]
+    finally:
+        logger.removeHandler(caplog.handler)
+    np.testing.assert_allclose(rates[::5], [0.1, 0.05, 0], atol=1e-7)
+    assert "retracing" not in caplog.text

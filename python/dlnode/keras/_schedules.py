@@ -1,5 +1,8 @@
 """Evaluates the schedules of Keras, and the functions of LearningRateScheduler, before training."""
 
+import contextlib
+import logging
+from collections.abc import Iterator
 from typing import Any
 
 import keras
@@ -31,10 +34,26 @@ def scheduled_rates(optimizer: Any, steps: Any) -> Any:
     schedule = _private.given_rate(optimizer)
     tensor = keras.ops.convert_to_tensor(steps, "int32")
     try:
-        rates = keras.ops.convert_to_numpy(keras.ops.vectorized_map(schedule, tensor))
+        with _without_retracing_warnings():
+            rates = keras.ops.convert_to_numpy(keras.ops.vectorized_map(schedule, tensor))
     except Exception:  # Python's `if` cannot be vectorized; any other error is raised again by the loop
         rates = [keras.ops.convert_to_numpy(schedule(step)) for step in tensor]
     return np.asarray(rates, "float64").reshape(len(steps))
+
+
+@contextlib.contextmanager
+def _without_retracing_warnings() -> Iterator[None]:
+    """TensorFlow traces each vectorized map anew, and after five of them advises the user to change their own code."""
+
+    def is_other(record: logging.LogRecord) -> bool:
+        return "triggered tf.function retracing" not in record.getMessage()
+
+    logger = logging.getLogger("tensorflow")
+    logger.addFilter(is_other)
+    try:
+        yield
+    finally:
+        logger.removeFilter(is_other)
 
 
 def epoch_rates(scheduler: Any, optimizer: Any, starts: dict[int, int]) -> list[float]:
