@@ -105,16 +105,15 @@ def autoencoder(setting: Setting) -> Program:
 
 
 def digits(setting: Setting) -> Program:
-    """A CNN with batch normalization for MNIST, which tf.data augments. SGD has momentum and a cosine schedule.
-
-    The threads of the map draw in any order, so two fits with one seed see other shifts.
-    """
+    """A CNN with batch normalization for MNIST, which tf.data augments. SGD has momentum and a cosine schedule."""
 
     def block(filters: int) -> list[Any]:
         return [layers.Conv2D(filters, 3, padding="same", use_bias=False), layers.BatchNormalization(), layers.ReLU()]
 
-    def shifted(image: Any, label: Any) -> tuple[Any, Any]:
-        return tf.image.random_crop(tf.pad(image, [[4, 4], [4, 4], [0, 0]]), (28, 28, 1)), label
+    def shifted(number: Any, sample: tuple[Any, Any]) -> tuple[Any, Any]:
+        """The shift depends only on the number, since the threads of the map take the samples in any order."""
+        padded = tf.pad(sample[0], [[4, 4], [4, 4], [0, 0]])
+        return tf.image.stateless_random_crop(padded, (28, 28, 1), tf.stack([number, number])), sample[1]
 
     body = *block(24), *block(24), layers.MaxPooling2D(), *block(48), *block(48), layers.MaxPooling2D(), *block(96)
     head = layers.GlobalAveragePooling2D(), layers.Dense(10, "softmax")
@@ -122,7 +121,7 @@ def digits(setting: Setting) -> Program:
     rate = keras.optimizers.schedules.CosineDecay(0.01, setting.batches)
     model.compile(keras.optimizers.SGD(rate, momentum=0.9), "sparse_categorical_crossentropy", metrics=["accuracy"])
     samples = tf.data.Dataset.from_tensor_slices(_mnist(setting.data, "train", 60_000))
-    x = samples.shuffle(60_000).repeat().map(shifted, tf.data.AUTOTUNE).batch(32).prefetch(16)
+    x = samples.shuffle(60_000).repeat().enumerate().map(shifted, tf.data.AUTOTUNE).batch(32).prefetch(16)
     held_out = _mnist(setting.data, "t10k", 2 * VALIDATION_SAMPLES)
     return Program(model, {"x": x, "shuffle": False, "validation_data": held_out, "validation_batch_size": 32})
 
