@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 	"github.com/dlnode/dlnode/shard"
@@ -159,13 +158,13 @@ func TestSyncQuantizesThePooledGradientOfAProgram(t *testing.T) {
 }
 
 // A change computes the next value of a variable from the features of a batch.
-type change func(b *programtest.Builder, old, x program.Value) program.Value
+type change func(b *program.Builder, old, x program.Value) program.Value
 
 // withChange returns an edit that replaces the train steps by one with a gradient and the change of a variable.
 func withChange(variable int, change change) func(*program.File) {
 	return func(file *program.File) {
 		for i, step := range file.Steps[:2] {
-			var b programtest.Builder
+			var b program.Builder
 			var state []program.Value
 			for _, shape := range step.Function.Inputs {
 				state = append(state, b.Input(shape))
@@ -187,7 +186,7 @@ func withChange(variable int, change change) func(*program.File) {
 
 func TestEachVariableOfAPooledStepHasARuleOrIsRefused(t *testing.T) {
 	t.Parallel()
-	type builder = *programtest.Builder
+	type builder = *program.Builder
 	firstRow := func(b builder, x program.Value) program.Value { return b.Reshape(b.Slice(x, 0, 0, 1), 5) }
 	x, _ := testjobs.Traced{}.Samples()
 	for name, c := range map[string]struct {

@@ -13,7 +13,6 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/traced"
@@ -220,7 +219,7 @@ func withLoop(bound int, readsBatch bool) func(*program.File) {
 		if readsBatch {
 			start = program.Value(len(f.Inputs) - 1)
 		}
-		var condition, body programtest.Builder
+		var condition, body program.Builder
 		shape := shapes[start]
 		isBelow := condition.Apply(program.Less, condition.Input(shape), condition.Full(shape, 1e6))
 		all := program.OtherAxes(shape.Rank())

@@ -17,7 +17,7 @@ func TestAStepGetsTensorsOfAnyShapes(t *testing.T) {
 	t.Parallel()
 	const samples = 4
 	for _, dims := range [][]int{{}, {0, 2}, {1}, {3, 4}, {samples, 3}, {5, 2}, {7}, {3 * samples, 2}} {
-		var b programtest.Builder
+		var b program.Builder
 		weight, other := b.Input(program.Int64.Of()), b.Input(program.Int64.Of(dims...))
 		x := b.Input(program.Int64.Of(samples))
 		squares := b.Apply(program.Multiply, other, other)
@@ -49,7 +49,7 @@ func TestAStepGetsTensorsOfAnyShapes(t *testing.T) {
 
 func TestAMultipleOfTheBatchSizeIsDivided(t *testing.T) {
 	t.Parallel()
-	var b programtest.Builder
+	var b program.Builder
 	weight, _ := b.Input(program.Float32.Of()), b.Input(program.Float32.Of(4))
 	other := b.Input(program.Float32.Of(12, 100))
 	f, err := b.Function(b.Apply(program.Add, weight, b.Reduce(program.Add, b.Apply(program.Exp, other), 0, 1)))

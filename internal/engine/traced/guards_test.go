@@ -8,27 +8,26 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
-type guarding func(b *programtest.Builder, sum program.Value) (isUsed program.Value)
+type guarding func(b *program.Builder, sum program.Value) (isUsed program.Value)
 
-func byElement(b *programtest.Builder, sum program.Value) program.Value {
+func byElement(b *program.Builder, sum program.Value) program.Value {
 	return b.Apply(program.Equal, sum, sum)
 }
 
-func asAWhole(b *programtest.Builder, sum program.Value) program.Value {
+func asAWhole(b *program.Builder, sum program.Value) program.Value {
 	return b.Broadcast(b.Reduce(program.And, b.Apply(program.IsFinite, sum), 0), []int{2})
 }
 
-func inverted(b *programtest.Builder, sum program.Value) program.Value {
+func inverted(b *program.Builder, sum program.Value) program.Value {
 	return b.Apply(program.NotEqual, sum, sum)
 }
 
 // guardedFile returns a step that adds the chosen sums of the columns of its batch to a weight.
 func guardedFile(t *testing.T, choose guarding) *program.File {
 	t.Helper()
-	var b programtest.Builder
+	var b program.Builder
 	weight, x := b.Input(program.Float32.Of(2)), b.Input(program.Float32.Of(4, 2))
 	sum := b.Reduce(program.Add, x, 0)
 	change := b.Apply(program.Select, choose(&b, sum), sum, b.Full(b.Shape(sum), 0))
@@ -87,7 +86,7 @@ func TestAnOlderRunKeepsItsWindows(t *testing.T) {
 
 func TestAFailedAssertionLeavesTheStateUnchanged(t *testing.T) {
 	t.Parallel()
-	var b programtest.Builder
+	var b program.Builder
 	weight, x := b.Input(program.Float32.Of()), b.Input(program.Float32.Of(2))
 	next := b.Apply(program.Add, weight, b.Scalar(program.Float32, 1))
 	f, err := b.Function(b.Reduce(program.Add, x, 0))

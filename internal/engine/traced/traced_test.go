@@ -112,7 +112,7 @@ func TestRandomStepsHaveTheBitsOfTheirPlans(t *testing.T) {
 func TestTheDefaultMicrobatchFollowsTheWork(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ width, want int }{{4, 32}, {1 << 17, 4}} {
-		var b programtest.Builder
+		var b program.Builder
 		weight, x := b.Input(program.Float32.Of()), b.Input(program.Float32.Of(32, c.width))
 		f, err := b.Function(b.Apply(program.Add, weight, b.Reduce(program.Add, b.Apply(program.Exp, x), 0, 1)))
 		if err != nil {

@@ -2,7 +2,6 @@ package testjobs
 
 import (
 	"github.com/dlnode/dlnode/internal/compute/program"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 // The variables of a [Traced] job, in their order.
@@ -92,7 +91,7 @@ func (tr Traced) Step(kind program.Kind, samples int, further ...program.Shape) 
 	return program.Step{Kind: kind, BatchSize: samples, Logs: []string{"loss", "largest"}, Pooled: pooled, Function: f}
 }
 
-type stepBuilder struct{ programtest.Builder }
+type stepBuilder struct{ program.Builder }
 
 func (b *stepBuilder) plus(x program.Value, term float64) program.Value {
 	return b.Apply(program.Add, x, b.Full(b.Shape(x), term))

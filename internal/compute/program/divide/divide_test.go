@@ -8,7 +8,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
@@ -67,7 +66,7 @@ func TestInvalidArgumentsAreNamed(t *testing.T) {
 
 func TestAPlanBeyondTheLimitsIsAnError(t *testing.T) {
 	t.Parallel()
-	var b programtest.Builder
+	var b program.Builder
 	x := b.Input(program.Int32.Of(4, 1<<15))
 	axes := &program.DotAxes{LeftSum: []int{0}, RightSum: []int{0}}
 	f := must(b.Function(b.Op(program.Op{Code: program.Dot, Args: []value{x, x}, Dot: axes})))

@@ -5,14 +5,13 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 // A generator draws functions in which the samples wander from axis to axis. All values are integers so small that
 // float32 holds them exactly, so the order of sums does not matter, and a plan must give the very same numbers.
 type generator struct {
 	*rand.Rand
-	programtest.Builder
+	program.Builder
 	samples int
 	number  program.Type // Float32 or Int32
 	depth   int          // of the bodies around the function

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 // The dimensions of a network.
@@ -22,7 +21,7 @@ const (
 
 // A network builds a step with a weight w [width, width], a key for noise, and a batch x [samples, width].
 type network struct {
-	programtest.Builder
+	program.Builder
 	w, key, x value
 }
 
@@ -371,7 +370,7 @@ func TestTheVarianceIsAccurateIfTheMeanIsLarge(t *testing.T) {
 
 func TestSumsOfIntegersAreExact(t *testing.T) {
 	t.Parallel()
-	var b programtest.Builder
+	var b program.Builder
 	f := must(b.Function(b.Reduce(program.Add, b.Input(program.Int64.Of(3)), 0)))
 	batch := program.TensorOf[int64](f.Inputs[0], math.MaxInt64-10, 3, 4)
 	outputs := must(must(newest(f, 0, []int{1, 2})).Run(nil, []program.Tensor{batch}, nil))

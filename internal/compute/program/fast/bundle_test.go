@@ -4,13 +4,12 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 func TestTheLoopsOfAnOptimizerAreOneJob(t *testing.T) {
 	t.Parallel()
 	lengths := []int{20000, 3, 7000, 100, 9000}
-	plan := checkFast(t, build(t, func(b *programtest.Builder) (weights []program.Value) {
+	plan := checkFast(t, build(t, func(b *program.Builder) (weights []program.Value) {
 		for _, n := range lengths {
 			weights = append(weights, b.Apply(program.Subtract, floats(b, n), floats(b, n)))
 		}
@@ -23,7 +22,7 @@ func TestTheLoopsOfAnOptimizerAreOneJob(t *testing.T) {
 
 func TestALoopIsNotBundledWithOneThatItReads(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		x := b.Apply(program.Exp, floats(b, 150, 100))
 		return list(x, b.Apply(program.Subtract, b.Transpose(x, 1, 0), floats(b, 100, 150)))
 	}))

@@ -6,24 +6,23 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 // repeat adds a While with a counter, and returns its other results. The body maps those to the next ones.
-func repeat(t testing.TB, b *programtest.Builder, times, bound int, state []program.Value,
-	body func(b *programtest.Builder, counter program.Value, state []program.Value) []program.Value,
+func repeat(t testing.TB, b *program.Builder, times, bound int, state []program.Value,
+	body func(b *program.Builder, counter program.Value, state []program.Value) []program.Value,
 ) []program.Value {
 	state = append(list(b.Scalar(program.Int32, 0)), state...)
-	inputs := func(inner *programtest.Builder) (values []program.Value) {
+	inputs := func(inner *program.Builder) (values []program.Value) {
 		for _, v := range state {
 			values = append(values, inner.Input(b.Shape(v)))
 		}
 		return values
 	}
-	condition := build(t, func(b *programtest.Builder) []program.Value {
+	condition := build(t, func(b *program.Builder) []program.Value {
 		return list(b.Apply(program.Less, inputs(b)[0], b.Scalar(program.Int32, float64(times))))
 	})
-	step := build(t, func(b *programtest.Builder) []program.Value {
+	step := build(t, func(b *program.Builder) []program.Value {
 		values := inputs(b)
 		next := b.Apply(program.Add, values[0], b.Scalar(program.Int32, 1))
 		return append(list(next), body(b, values[0], values[1:])...)
@@ -34,10 +33,10 @@ func repeat(t testing.TB, b *programtest.Builder, times, bound int, state []prog
 
 // recurrence adds a recurrent layer that replaces each timestep of x by its output. The body writes the sequence before
 // it reads it, as TensorFlow's do.
-func recurrence(t testing.TB, b *programtest.Builder, x, weights program.Value) program.Value {
+func recurrence(t testing.TB, b *program.Builder, x, weights program.Value) program.Value {
 	dims := b.Shape(x).Dims
 	state := list(x, b.Full(program.Float32.Of(dims[1:]...), 0.5), weights)
-	body := func(b *programtest.Builder, counter program.Value, state []program.Value) []program.Value {
+	body := func(b *program.Builder, counter program.Value, state []program.Value) []program.Value {
 		x, h, weights := state[0], state[1], state[2]
 		zero := b.Scalar(program.Int32, 0)
 		written := b.Apply(program.DynamicUpdateSlice, x, b.Reshape(h, 1, dims[1], dims[2]), counter, zero, zero)
@@ -52,7 +51,7 @@ func recurrence(t testing.TB, b *programtest.Builder, x, weights program.Value) 
 
 func TestARecurrentLayerWorksInPlaceAndPreparesItsWeightsOnce(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		return list(recurrence(t, b, floats(b, 9, 4, 16), floats(b, 16, 16)))
 	}))
 	l := tasksOfType[*while](plan.steps)[0]
@@ -71,11 +70,11 @@ func TestARecurrentLayerWorksInPlaceAndPreparesItsWeightsOnce(t *testing.T) {
 
 func TestALoopMayPermuteItsState(t *testing.T) {
 	t.Parallel()
-	checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		x := floats(b, 50, 50)
 		state := list(b.Apply(program.Exp, x), x, b.Apply(program.Exp, x), floats(b, 50, 50))
 		return repeat(t, b, 5, 5, state, func(
-			b *programtest.Builder, _ program.Value, s []program.Value,
+			b *program.Builder, _ program.Value, s []program.Value,
 		) []program.Value {
 			symmetric := b.Apply(program.Add, s[2], b.Transpose(s[2], 1, 0))
 			return list(s[1], s[0], symmetric, b.Apply(program.Add, s[3], s[2]))
@@ -85,8 +84,8 @@ func TestALoopMayPermuteItsState(t *testing.T) {
 
 func TestALoopThatExceedsItsBoundFailsEvenIfNothingReadsIt(t *testing.T) {
 	t.Parallel()
-	f := build(t, func(b *programtest.Builder) []program.Value {
-		idle := func(*programtest.Builder, program.Value, []program.Value) []program.Value { return nil }
+	f := build(t, func(b *program.Builder) []program.Value {
+		idle := func(*program.Builder, program.Value, []program.Value) []program.Value { return nil }
 		repeat(t, b, 4, 3, nil, idle)
 		return nil
 	})

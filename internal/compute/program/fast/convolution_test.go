@@ -8,7 +8,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 // A testLayer is a convolution with channels last. Its window is the same along all spatial axes.
@@ -31,7 +30,7 @@ func (l testLayer) windows(change func(axis int, w *program.Window)) []program.W
 }
 
 // passes adds the layer and its two gradients, in the forms that the frameworks give them.
-func (l testLayer) passes(b *programtest.Builder, typ program.Type) []program.Value {
+func (l testLayer) passes(b *program.Builder, typ program.Type) []program.Value {
 	last, span := len(l.x)-1, (l.size-1)*l.dilation+1
 	channels, taps := l.x[last], slices.Repeat([]int{l.size}, last-1)
 	roles := func(first, second, spatial int) []int {
@@ -67,7 +66,7 @@ func (l testLayer) passes(b *programtest.Builder, typ program.Type) []program.Va
 }
 
 func (l testLayer) function(t *testing.T, typ program.Type) *program.Function {
-	return build(t, func(b *programtest.Builder) []program.Value { return l.passes(b, typ) })
+	return build(t, func(b *program.Builder) []program.Value { return l.passes(b, typ) })
 }
 
 var directLayers = map[string]testLayer{
@@ -181,7 +180,7 @@ func pooling(rank, size, stride, padding int) []program.Window {
 }
 
 func reduceWindow(
-	b *programtest.Builder, combiner program.Code, x program.Value, window []program.Window,
+	b *program.Builder, combiner program.Code, x program.Value, window []program.Window,
 ) program.Value {
 	return b.Op(program.Op{Code: program.ReduceWindow, Args: list(x), Combiner: combiner, Window: window})
 }
@@ -201,7 +200,7 @@ func TestPoolingAndItsGradientAreFast(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			t.Parallel()
-			checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+			checkFast(t, build(t, func(b *program.Builder) []program.Value {
 				x, window := floats(b, c.dims...), pooling(len(c.dims), c.size, c.stride, c.padding)
 				tied := b.Apply(program.Floor, b.Apply(program.Add, x, x))
 				sums := reduceWindow(b, program.Add, x, window)
@@ -218,7 +217,7 @@ func TestPoolingAndItsGradientAreFast(t *testing.T) {
 func TestTheGradientOfAnAveragePoolingReadsNoPadding(t *testing.T) {
 	t.Parallel()
 	const size = 8
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		spread := program.Padding{Low: size - 1, High: size, Interior: size - 1}
 		pad := program.Op{Code: program.Pad, Args: list(floats(b, 2, 3, 4, 5), b.Scalar(program.Float32, 0))}
 		pad.Padding = []program.Padding{{}, spread, spread, {}}

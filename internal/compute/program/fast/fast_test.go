@@ -61,7 +61,7 @@ func checkSeeds(t *testing.T, config programtest.Config, first, count uint64, te
 func TestAnOptimizerNeedsNoMemoryForTheStateThatItReplaces(t *testing.T) {
 	t.Parallel()
 	const length = prefetchedFrom + 1001
-	f := build(t, func(b *programtest.Builder) []program.Value {
+	f := build(t, func(b *program.Builder) []program.Value {
 		weight, velocity, gradient := floats(b, length), floats(b, length), floats(b, length)
 		velocity = b.Apply(program.Add, velocity, b.Apply(program.Minimum, gradient, weight))
 		return list(b.Apply(program.Subtract, weight, velocity), velocity)
@@ -81,7 +81,7 @@ func TestAnOptimizerNeedsNoMemoryForTheStateThatItReplaces(t *testing.T) {
 
 func TestTheGradientOfWideWeightsIsComputedAsItsTranspose(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		return list(matmul(b, b.Transpose(floats(b, 256, 260), 1, 0), floats(b, 256, 9)))
 	}))
 	if p := tasksOfType[*matrixProduct](plan.steps)[0]; p.m != 9 {

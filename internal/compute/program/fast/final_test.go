@@ -12,7 +12,7 @@ import (
 func TestGradientsAreReportedDuringTheBackwardPass(t *testing.T) {
 	t.Parallel()
 	const layers, samples, width = 3, 4, 8
-	f := build(t, func(b *programtest.Builder) (gradients []program.Value) {
+	f := build(t, func(b *program.Builder) (gradients []program.Value) {
 		deltas := list(b.Apply(program.Exp, floats(b, samples, width)))
 		for len(deltas) < layers {
 			deltas = slices.Insert(deltas, 0, matmul(b, deltas[0], floats(b, width, width)))

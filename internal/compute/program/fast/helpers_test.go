@@ -110,9 +110,9 @@ func differenceInPlace(f *program.Function, inputs []program.Tensor, team kernel
 }
 
 // build returns the function whose outputs a callback adds to a builder.
-func build(t testing.TB, outputs func(b *programtest.Builder) []program.Value) *program.Function {
+func build(t testing.TB, outputs func(b *program.Builder) []program.Value) *program.Function {
 	t.Helper()
-	var b programtest.Builder
+	var b program.Builder
 	f, err := b.Function(outputs(&b)...)
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func build(t testing.TB, outputs func(b *programtest.Builder) []program.Value) *
 
 func list(values ...program.Value) []program.Value { return values }
 
-func floats(b *programtest.Builder, dims ...int) program.Value {
+func floats(b *program.Builder, dims ...int) program.Value {
 	return b.Input(program.Float32.Of(dims...))
 }
 

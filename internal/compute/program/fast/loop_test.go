@@ -27,7 +27,7 @@ func TestReductionsKeepTheOrderOfPlain(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			t.Parallel()
-			checkFast(t, build(t, func(b *programtest.Builder) (outputs []program.Value) {
+			checkFast(t, build(t, func(b *program.Builder) (outputs []program.Value) {
 				reversed := make([]int, len(c.dims))
 				for i := range reversed {
 					reversed[i] = len(c.dims) - 1 - i
@@ -46,7 +46,7 @@ func TestReductionsKeepTheOrderOfPlain(t *testing.T) {
 
 func TestOneLoopSumsRowsAndColumns(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		dims := []int{150, 65}
 		x := b.Apply(program.Subtract, floats(b, dims...), b.Broadcast(floats(b, 150), dims, 0))
 		x = b.Apply(program.Exp, b.Apply(program.Multiply, x, b.Broadcast(floats(b, 65), dims, 1)))
@@ -61,7 +61,7 @@ func TestEveryVectorFunctionHasTheBitsOfPlain(t *testing.T) {
 	t.Parallel()
 	dims := []int{3, 67}
 	for form := range vectorFuncs {
-		f := build(t, func(b *programtest.Builder) []program.Value {
+		f := build(t, func(b *program.Builder) []program.Value {
 			for _, operands := range [][]program.Type{
 				{form.from}, {form.from, form.from}, {program.Bool, form.from, form.from},
 			} {
@@ -95,7 +95,7 @@ func TestEveryVectorFunctionHasTheBitsOfPlain(t *testing.T) {
 
 func TestSimplificationsChangeNoBit(t *testing.T) {
 	t.Parallel()
-	f := build(t, func(b *programtest.Builder) (outputs []program.Value) {
+	f := build(t, func(b *program.Builder) (outputs []program.Value) {
 		x := floats(b, 500)
 		for _, c := range []float64{0, 1, -1, 2, 3, -0.25, 0x1p125, 0x1p127, 0x1p-126, 0x1p-140} {
 			for _, code := range []program.Code{program.Add, program.Multiply, program.Divide, program.Power} {
@@ -114,7 +114,7 @@ func TestSimplificationsChangeNoBit(t *testing.T) {
 
 func TestArithmeticWithAMaskIsOneChain(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		x, y, mask := floats(b, 4099), floats(b, 4099), b.Input(program.Bool.Of(4099))
 		d := b.Apply(program.Subtract, x, y)
 		v := b.Apply(program.Sqrt, b.Apply(program.Multiply, d, d))
@@ -130,7 +130,7 @@ func TestArithmeticWithAMaskIsOneChain(t *testing.T) {
 func TestComparisonsWithConstantsAreLinksWithTheBitsOfPlain(t *testing.T) {
 	t.Parallel()
 	bounds := []float64{0, math.Copysign(0, -1), 0.5, -1, math.Inf(1), math.Inf(-1), math.NaN()}
-	f := build(t, func(b *programtest.Builder) (outputs []program.Value) {
+	f := build(t, func(b *program.Builder) (outputs []program.Value) {
 		x, y := floats(b, 700), floats(b, 700)
 		zero, sum := b.Full(b.Shape(x), 0), b.Apply(program.Add, x, y)
 		for _, bound := range bounds {
@@ -160,7 +160,7 @@ func TestTheBackwardPassOfANormalizationIsOneChainInItsOutput(t *testing.T) {
 	t.Parallel()
 	for _, channels := range []int{3, 24, 200, 1000} {
 		dims := []int{20_000/channels + 1, channels}
-		plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+		plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 			ofChannel := func() program.Value { return b.Broadcast(floats(b, channels), dims, 1) }
 			deviations := b.Apply(program.Subtract, floats(b, dims...), ofChannel())
 			zero := b.Full(b.Shape(deviations), 0)
@@ -189,7 +189,7 @@ func TestTheBackwardPassOfANormalizationIsOneChainInItsOutput(t *testing.T) {
 
 func TestCommonAndUnusedValuesAreNotComputed(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		x, y := floats(b, 8, 8), floats(b, 8, 8)
 		matmul(b, y, y)
 		first, second := matmul(b, b.Apply(program.Add, x, y), y), matmul(b, b.Apply(program.Add, y, x), y)
@@ -202,7 +202,7 @@ func TestCommonAndUnusedValuesAreNotComputed(t *testing.T) {
 
 func TestRepeatedPatternsAreLoadedByRows(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		dims := []int{3, 400, 4, 2}
 		return list(b.Apply(program.Subtract, floats(b, dims...), b.Broadcast(floats(b, 3, 4), dims, 0, 2)))
 	}))
@@ -214,7 +214,7 @@ func TestRepeatedPatternsAreLoadedByRows(t *testing.T) {
 
 func TestPartsOfRandomTensorsSpanTiles(t *testing.T) {
 	t.Parallel()
-	checkFast(t, build(t, func(b *programtest.Builder) (outputs []program.Value) {
+	checkFast(t, build(t, func(b *program.Builder) (outputs []program.Value) {
 		args := list(b.Input(program.Uint64.Of(3)))
 		for range 3 {
 			args = append(args, b.Input(program.Int32.Of()))

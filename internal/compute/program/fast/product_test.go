@@ -5,14 +5,13 @@ import (
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
-func dot(b *programtest.Builder, x, y program.Value, axes program.DotAxes) program.Value {
+func dot(b *program.Builder, x, y program.Value, axes program.DotAxes) program.Value {
 	return b.Op(program.Op{Code: program.Dot, Args: list(x, y), Dot: &axes})
 }
 
-func matmul(b *programtest.Builder, x, y program.Value) program.Value {
+func matmul(b *program.Builder, x, y program.Value) program.Value {
 	return dot(b, x, y, program.DotAxes{LeftSum: []int{1}, RightSum: []int{0}})
 }
 
@@ -21,7 +20,7 @@ func TestProductsReadTransposedFactorsInPlace(t *testing.T) {
 	for _, c := range []struct{ m, n, k int }{{130, 20, 30}, {9, 150, 300}, {70, 1, 40}, {1, 70, 40}, {50, 60, 1}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			t.Parallel()
-			plan := checkFast(t, build(t, func(b *programtest.Builder) (outputs []program.Value) {
+			plan := checkFast(t, build(t, func(b *program.Builder) (outputs []program.Value) {
 				for _, x := range list(floats(b, c.m, c.k), b.Transpose(floats(b, c.k, c.m), 1, 0)) {
 					for _, y := range list(floats(b, c.k, c.n), b.Transpose(floats(b, c.n, c.k), 1, 0)) {
 						outputs = append(outputs, matmul(b, x, y))
@@ -39,7 +38,7 @@ func TestProductsReadTransposedFactorsInPlace(t *testing.T) {
 func TestAttentionCopiesNoHeads(t *testing.T) {
 	t.Parallel()
 	const samples, steps, heads, dim = 2, 16, 3, 8
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		input := func() program.Value { return floats(b, samples, steps, heads, dim) }
 		byHead := []int{0, 2}
 		axes := program.DotAxes{LeftBatch: byHead, RightBatch: byHead, LeftSum: []int{3}, RightSum: []int{3}}
@@ -54,7 +53,7 @@ func TestAttentionCopiesNoHeads(t *testing.T) {
 
 func TestLongRowsAreTransposedOutsideOfTiles(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		return list(b.Reshape(b.Transpose(floats(b, 2, 1000, 11), 0, 2, 1), 22000))
 	}))
 	if len(tasksOfType[assembly](plan.steps)) != 1 {
@@ -64,7 +63,7 @@ func TestLongRowsAreTransposedOutsideOfTiles(t *testing.T) {
 
 func TestAnEmbeddingAndItsGradientAreFast(t *testing.T) {
 	t.Parallel()
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		table, indices := floats(b, 12, 20), b.Input(program.Int32.Of(5, 7, 1))
 		rows := &program.Indexing{WindowAxes: []int{2}, Collapsed: []int{0}, Indexed: []int{0}}
 		gather := program.Op{Code: program.Gather, Args: list(table, indices), Sizes: []int{1, 20}, Indexing: rows}

@@ -15,7 +15,7 @@ import (
 
 // network returns a function with the costly operations of several kinds of layers.
 func network(t *testing.T) *program.Function {
-	return build(t, func(b *programtest.Builder) (outputs []program.Value) {
+	return build(t, func(b *program.Builder) (outputs []program.Value) {
 		for _, l := range []testLayer{directLayers["3D, strided"], directLayers["depthwise"], winogradLayers["2D"]} {
 			outputs = append(outputs, l.passes(b, program.Float32)...)
 		}
@@ -79,7 +79,7 @@ func TestDeepNetworksReuseTheirMemory(t *testing.T) {
 	t.Parallel()
 	const rows, width = 16, 16
 	for _, layers := range []int{10, 2 * maxPacked} {
-		plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+		plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 			x, w := floats(b, rows, width), floats(b, width, width)
 			for range layers {
 				x = b.Apply(program.Tanh, matmul(b, x, w))
@@ -96,7 +96,7 @@ func TestDeepNetworksReuseTheirMemory(t *testing.T) {
 func TestCheapValuesAreComputedAgain(t *testing.T) {
 	t.Parallel()
 	dims := []int{64, 16}
-	plan := checkFast(t, build(t, func(b *programtest.Builder) []program.Value {
+	plan := checkFast(t, build(t, func(b *program.Builder) []program.Value {
 		x := b.Apply(program.Add, floats(b, dims...), b.Broadcast(floats(b, 16), dims, 1))
 		centered := b.Apply(program.Subtract, x, b.Broadcast(b.Reduce(program.Add, x, 0), dims, 1))
 		variance := b.Reduce(program.Add, b.Apply(program.Multiply, centered, centered), 0)
@@ -126,7 +126,7 @@ func TestOneWorkspaceServesSeveralPlans(t *testing.T) {
 func TestOnlyIntermediateOutputsKeepTheirNaNs(t *testing.T) {
 	t.Parallel()
 	const payload = program.NaN32 + 1
-	f := build(t, func(b *programtest.Builder) []program.Value {
+	f := build(t, func(b *program.Builder) []program.Value {
 		x := floats(b, 1)
 		return list(x, x)
 	})
@@ -145,32 +145,32 @@ func TestOnlyIntermediateOutputsKeepTheirNaNs(t *testing.T) {
 // Each of these functions would run for a minute or more, with little memory.
 func TestAStopEndsLongOperations(t *testing.T) {
 	t.Parallel()
-	sum := func(b *programtest.Builder, axis int, dims ...int) []program.Value {
+	sum := func(b *program.Builder, axis int, dims ...int) []program.Value {
 		x := b.Apply(program.Add, b.Broadcast(floats(b, dims[0]), dims, 0), b.Broadcast(floats(b, dims[1]), dims, 1))
 		for range 40 {
 			x = b.Apply(program.Tanh, x)
 		}
 		return list(b.Reduce(program.Add, x, axis))
 	}
-	for name, outputs := range map[string]func(b *programtest.Builder) []program.Value{
-		"rows":    func(b *programtest.Builder) []program.Value { return sum(b, 1, 1<<15, 1<<15) },
-		"columns": func(b *programtest.Builder) []program.Value { return sum(b, 0, 1<<15, 1<<13) },
-		"product": func(b *programtest.Builder) []program.Value {
+	for name, outputs := range map[string]func(b *program.Builder) []program.Value{
+		"rows":    func(b *program.Builder) []program.Value { return sum(b, 1, 1<<15, 1<<15) },
+		"columns": func(b *program.Builder) []program.Value { return sum(b, 0, 1<<15, 1<<13) },
+		"product": func(b *program.Builder) []program.Value {
 			x := b.Broadcast(floats(b, 16, 1<<12), []int{1 << 14, 16, 1 << 12}, 1, 2)
 			axes := program.DotAxes{LeftBatch: []int{0}, RightBatch: []int{0}, LeftSum: []int{2}, RightSum: []int{2}}
 			return list(dot(b, x, x, axes))
 		},
-		"convolution": func(b *programtest.Builder) []program.Value {
+		"convolution": func(b *program.Builder) []program.Value {
 			return testLayer{[]int{1, 256, 256, 4}, 4, 1, 255, 1, 1, 127, 127}.passes(b, program.Float32)[:1]
 		},
-		"filter gradient": func(b *programtest.Builder) []program.Value {
+		"filter gradient": func(b *program.Builder) []program.Value {
 			return testLayer{[]int{1, 256, 256, 4}, 4, 1, 255, 1, 1, 127, 127}.passes(b, program.Float32)[2:]
 		},
-		"fallback": func(b *programtest.Builder) []program.Value {
+		"fallback": func(b *program.Builder) []program.Value {
 			return testLayer{[]int{1, 256, 256, 1}, 1, 1, 255, 1, 1, 127, 127}.passes(b, program.Float64)[:1]
 		},
-		"while": func(b *programtest.Builder) []program.Value {
-			body := func(b *programtest.Builder, _ program.Value, state []program.Value) []program.Value {
+		"while": func(b *program.Builder) []program.Value {
+			body := func(b *program.Builder, _ program.Value, state []program.Value) []program.Value {
 				return list(b.Apply(program.Tanh, state[0]))
 			}
 			return repeat(t, b, program.MaxBound, program.MaxBound, list(floats(b, 10000)), body)
@@ -196,7 +196,7 @@ func TestAStopEndsLongOperations(t *testing.T) {
 // wideFunction returns a function of about so many operations: layers whose results are all alive until the end, with
 // an update of the weights of each.
 func wideFunction(t testing.TB, operations int) *program.Function {
-	return build(t, func(b *programtest.Builder) (outputs []program.Value) {
+	return build(t, func(b *program.Builder) (outputs []program.Value) {
 		x, scale := floats(b, 8, 8), b.Broadcast(floats(b), []int{8, 8})
 		var activations, weights []program.Value
 		for range operations / 8 {

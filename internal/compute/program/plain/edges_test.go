@@ -54,7 +54,7 @@ func parseBits(t program.Type, field string) (uint64, error) {
 // runOp runs one operation on the operands.
 func runOp(t *testing.T, op program.Op, args ...program.Tensor) []program.Tensor {
 	t.Helper()
-	var b programtest.Builder
+	var b program.Builder
 	for _, arg := range args {
 		op.Args = append(op.Args, b.Input(arg.Shape))
 	}

@@ -31,7 +31,7 @@ func runWithin(t *testing.T, f *program.Function) {
 
 // fileOf returns a file whose only step logs the outputs of a function. That function must have no inputs.
 func fileOf(f *program.Function) *program.File {
-	var b programtest.Builder
+	var b program.Builder
 	b.Input(program.Float32.Of(1))
 	args := []program.Value{b.Scalar(program.Int32, 0)}
 	outputs := b.Emit(program.Op{Code: program.Conditional, Args: args, Bodies: []*program.Function{f}})

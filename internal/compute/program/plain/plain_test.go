@@ -149,9 +149,9 @@ func mustRun(t *testing.T, f *program.Function, inputs ...program.Tensor) []prog
 }
 
 // build returns the function whose outputs a callback defines.
-func build(t *testing.T, define func(b *programtest.Builder) []program.Value) *program.Function {
+func build(t *testing.T, define func(b *program.Builder) []program.Value) *program.Function {
 	t.Helper()
-	var b programtest.Builder
+	var b program.Builder
 	f, err := b.Function(define(&b)...)
 	if err != nil {
 		t.Fatal(err)
@@ -189,11 +189,11 @@ func TestRunRejectsInputsThatDoNotFit(t *testing.T) {
 func countdown(t *testing.T, bound int) *program.Function {
 	counter := program.Int32.Of()
 	with := func(code program.Code, operand float64) *program.Function {
-		return build(t, func(b *programtest.Builder) []program.Value {
+		return build(t, func(b *program.Builder) []program.Value {
 			return []program.Value{b.Apply(code, b.Input(counter), b.Scalar(program.Int32, operand))}
 		})
 	}
-	return build(t, func(b *programtest.Builder) []program.Value {
+	return build(t, func(b *program.Builder) []program.Value {
 		bodies := []*program.Function{with(program.NotEqual, 0), with(program.Subtract, 1)}
 		args := []program.Value{b.Input(counter)}
 		return b.Emit(program.Op{Code: program.While, Origin: "lstm", Args: args, Bodies: bodies, Bound: bound})
@@ -273,7 +273,7 @@ func TestEveryLargeOperationCanBeStopped(t *testing.T) {
 		if c.op.Results == nil {
 			c.op.Results = []program.Shape{shape}
 		}
-		f := build(t, func(b *programtest.Builder) []program.Value {
+		f := build(t, func(b *program.Builder) []program.Value {
 			for _, arg := range c.args {
 				c.op.Args = append(c.op.Args, b.Input(arg.Shape))
 			}
@@ -289,7 +289,7 @@ func TestEveryLargeOperationCanBeStopped(t *testing.T) {
 func TestPeakBytesCoversWhatWinogradAllocates(t *testing.T) {
 	ops, args := wideLayers()
 	for i, op := range ops {
-		f := build(t, func(b *programtest.Builder) []program.Value {
+		f := build(t, func(b *program.Builder) []program.Value {
 			op.Args = []program.Value{b.Input(args[i][0].Shape), b.Input(args[i][1].Shape)}
 			return b.Emit(op)
 		})
@@ -306,7 +306,7 @@ func TestPeakBytesCoversWhatWinogradAllocates(t *testing.T) {
 func TestPeakBytesCountsWhatIsLiveAtOnce(t *testing.T) {
 	t.Parallel()
 	const n = 1000
-	chain := build(t, func(b *programtest.Builder) []program.Value {
+	chain := build(t, func(b *program.Builder) []program.Value {
 		x := b.Input(program.Uint8.Of(n))
 		for range 10 {
 			x = b.Apply(program.Not, x)
@@ -318,7 +318,7 @@ func TestPeakBytesCountsWhatIsLiveAtOnce(t *testing.T) {
 	if got := plain.PeakBytes(chain); got != want {
 		t.Errorf("PeakBytes is %d, want %d", got, want)
 	}
-	nested := build(t, func(b *programtest.Builder) []program.Value {
+	nested := build(t, func(b *program.Builder) []program.Value {
 		args := []program.Value{b.Input(program.Int32.Of()), b.Input(program.Uint8.Of(n))}
 		return b.Emit(program.Op{Code: program.Conditional, Args: args, Bodies: []*program.Function{chain}})
 	})

@@ -13,7 +13,7 @@ const maxRank = 5
 type generator struct {
 	*dice
 	Config
-	b      Builder
+	b      program.Builder
 	depth  int             // the bodies around the function
 	pool   []program.Value // inputs and results, oldest first
 	isUsed map[program.Value]bool

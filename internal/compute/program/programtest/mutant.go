@@ -34,7 +34,7 @@ func Mutant(seed uint64, edits []byte) *program.Function {
 	if json.Unmarshal(edited(text, edits), &mutant) != nil {
 		return nil
 	}
-	var b Builder
+	var b program.Builder
 	for _, s := range mutant.Operands {
 		mutant.Op.Args = append(mutant.Op.Args, b.Input(s))
 	}

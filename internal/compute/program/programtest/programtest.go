@@ -1,6 +1,6 @@
 // Package programtest generates random valid functions and their inputs, for property tests of executors and of
 // transformations. Over many seeds, the functions have every operation with every type and attribute. The same seed and
-// Config give the same function on every machine. A [Builder] assembles a particular function.
+// Config give the same function on every machine.
 package programtest
 
 import (

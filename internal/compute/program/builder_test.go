@@ -1,4 +1,4 @@
-package programtest_test
+package program_test
 
 import (
 	"slices"
@@ -7,7 +7,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
-	"github.com/dlnode/dlnode/internal/compute/program/programtest"
 )
 
 func run(t *testing.T, f *program.Function, inputs ...program.Tensor) []program.Tensor {
@@ -24,7 +23,7 @@ func run(t *testing.T, f *program.Function, inputs ...program.Tensor) []program.
 
 func TestABuilderComputesWhatItIsTold(t *testing.T) {
 	t.Parallel()
-	b := programtest.Builder{Origin: "layer"}
+	b := program.Builder{Origin: "layer"}
 	columns := b.Transpose(b.Reshape(b.Iota(program.Int32.Of(6), 0), 2, 3), 1, 0) // 0 3, 1 4, 2 5
 	wide := b.Concatenate(1, b.Slice(columns, 0, 1, 3), b.Full(program.Int32.Of(2, 1), 10))
 	late := b.Input(program.Float32.Of(3))
@@ -45,7 +44,7 @@ func TestABuilderComputesWhatItIsTold(t *testing.T) {
 func TestABuilderReportsItsFirstError(t *testing.T) {
 	t.Parallel()
 	type value = program.Value
-	type builder = *programtest.Builder
+	type builder = *program.Builder
 	for want, mistake := range map[string]func(b builder, x value) value{
 		"operation 0 (reshape in layer): cannot": func(b builder, x value) value { return b.Reshape(x, 3) },
 		"(slice): int8[2] has no axis 1":         func(b builder, x value) value { return b.Slice(x, 1, 0, 1) },
@@ -55,7 +54,7 @@ func TestABuilderReportsItsFirstError(t *testing.T) {
 			return x
 		},
 	} {
-		b := programtest.Builder{Origin: "layer"}
+		b := program.Builder{Origin: "layer"}
 		x := b.Input(program.Int8.Of(2))
 		_, err := b.Function(b.Apply(program.Add, mistake(&b, x), x))
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -63,7 +62,7 @@ func TestABuilderReportsItsFirstError(t *testing.T) {
 		}
 	}
 	const want = "output 0 is value 0, which is not defined"
-	if _, err := new(programtest.Builder).Function(0); err == nil || err.Error() != want {
+	if _, err := new(program.Builder).Function(0); err == nil || err.Error() != want {
 		t.Errorf("the error is %v, want %q", err, want)
 	}
 }

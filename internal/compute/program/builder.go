@@ -1,10 +1,8 @@
-package programtest
+package program
 
 import (
 	"fmt"
 	"slices"
-
-	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
 // A Builder assembles a valid function, and infers the results of its operations. The zero value is ready for use.
@@ -17,23 +15,23 @@ type Builder struct {
 	// Origin is given to the operations that are emitted without one.
 	Origin string
 
-	shapes  []program.Shape // of each value
-	inputs  []program.Value
-	ops     []program.Op
-	results []program.Value // of all operations, in order
+	shapes  []Shape // of each value
+	inputs  []Value
+	ops     []Op
+	results []Value // of all operations, in order
 	err     error
 }
 
 // Input adds an input.
-func (b *Builder) Input(s program.Shape) program.Value {
+func (b *Builder) Input(s Shape) Value {
 	v := b.define(s)
 	b.inputs = append(b.inputs, v)
 	return v
 }
 
-func (b *Builder) define(s program.Shape) program.Value {
+func (b *Builder) define(s Shape) Value {
 	b.shapes = append(b.shapes, s)
-	return program.Value(len(b.shapes) - 1)
+	return Value(len(b.shapes) - 1)
 }
 
 func (b *Builder) fail(err error) {
@@ -46,11 +44,11 @@ func (b *Builder) fail(err error) {
 func (b *Builder) Err() error { return b.err }
 
 // Shape returns the shape of a value.
-func (b *Builder) Shape(v program.Value) program.Shape { return b.shapes[v] }
+func (b *Builder) Shape(v Value) Shape { return b.shapes[v] }
 
 // Emit adds an operation and returns its results. Their shapes come from Infer, so op.Results needs only what Infer
 // reads. The function shares the attributes and bodies of op, which must not be modified afterwards.
-func (b *Builder) Emit(op program.Op) []program.Value {
+func (b *Builder) Emit(op Op) []Value {
 	if op.Origin == "" {
 		op.Origin = b.Origin
 	}
@@ -61,7 +59,7 @@ func (b *Builder) Emit(op program.Op) []program.Value {
 	}
 	op.Args, op.Results = slices.Clone(op.Args), shapes
 	b.ops = append(b.ops, op)
-	results := make([]program.Value, len(shapes))
+	results := make([]Value, len(shapes))
 	for i, s := range shapes {
 		results[i] = b.define(s)
 	}
@@ -69,16 +67,16 @@ func (b *Builder) Emit(op program.Op) []program.Value {
 	return results
 }
 
-func (b *Builder) infer(op *program.Op) ([]program.Shape, error) {
+func (b *Builder) infer(op *Op) ([]Shape, error) {
 	args, err := b.lookUp("operand", op.Args)
 	if err != nil {
 		return nil, err
 	}
-	return program.Infer(op, args)
+	return Infer(op, args)
 }
 
 // lookUp returns the shapes of some values.
-func (b *Builder) lookUp(what string, values []program.Value) ([]program.Shape, error) {
+func (b *Builder) lookUp(what string, values []Value) ([]Shape, error) {
 	for i, v := range values {
 		if v < 0 || int(v) >= len(b.shapes) {
 			return nil, fmt.Errorf("%s %d is value %d, which is not defined", what, i, v)
@@ -88,27 +86,27 @@ func (b *Builder) lookUp(what string, values []program.Value) ([]program.Shape, 
 }
 
 // placeholders returns at least as many shapes as a caller can expect from an operation that has turned out invalid.
-func (b *Builder) placeholders(op *program.Op) []program.Shape {
+func (b *Builder) placeholders(op *Op) []Shape {
 	count := max(2, len(op.Args), len(op.Results))
 	if len(op.Bodies) > 0 && op.Bodies[0] != nil {
 		count = max(count, len(op.Bodies[0].Outputs))
 	}
-	return slices.Repeat([]program.Shape{program.Float32.Of()}, count)
+	return slices.Repeat([]Shape{Float32.Of()}, count)
 }
 
 // Function returns the function that has all inputs and operations so far, and the given outputs.
-func (b *Builder) Function(outputs ...program.Value) (*program.Function, error) {
+func (b *Builder) Function(outputs ...Value) (*Function, error) {
 	if b.err != nil {
 		return nil, b.err
 	}
 	if _, err := b.lookUp("output", outputs); err != nil {
 		return nil, err
 	}
-	numbers := make([]program.Value, len(b.shapes))
+	numbers := make([]Value, len(b.shapes))
 	for number, v := range slices.Concat(b.inputs, b.results) {
-		numbers[v] = program.Value(number)
+		numbers[v] = Value(number)
 	}
-	f := &program.Function{Inputs: pick(b.shapes, b.inputs), Ops: slices.Clone(b.ops), Outputs: pick(numbers, outputs)}
+	f := &Function{Inputs: pick(b.shapes, b.inputs), Ops: slices.Clone(b.ops), Outputs: pick(numbers, outputs)}
 	for i := range f.Ops {
 		f.Ops[i].Args = pick(numbers, f.Ops[i].Args)
 	}
@@ -120,25 +118,25 @@ func (b *Builder) Function(outputs ...program.Value) (*program.Function, error) 
 }
 
 // Op is Emit for an operation with one result.
-func (b *Builder) Op(op program.Op) program.Value { return b.Emit(op)[0] }
+func (b *Builder) Op(op Op) Value { return b.Emit(op)[0] }
 
 // Apply adds an operation that has no attributes and declares no result, such as Add or Select.
-func (b *Builder) Apply(code program.Code, args ...program.Value) program.Value {
-	return b.Op(program.Op{Code: code, Args: args})
+func (b *Builder) Apply(code Code, args ...Value) Value {
+	return b.Op(Op{Code: code, Args: args})
 }
 
 // Constant adds a constant that shares the elements of t.
-func (b *Builder) Constant(t program.Tensor) program.Value {
-	return b.Op(program.Op{Code: program.Constant, Results: []program.Shape{t.Shape}, Data: t.Data})
+func (b *Builder) Constant(t Tensor) Value {
+	return b.Op(Op{Code: Constant, Results: []Shape{t.Shape}, Data: t.Data})
 }
 
 // Scalar adds a scalar constant. x must be within the range of the type.
-func (b *Builder) Scalar(t program.Type, x float64) program.Value {
-	return b.Constant(program.TensorFrom(t.Of(), x))
+func (b *Builder) Scalar(t Type, x float64) Value {
+	return b.Constant(TensorFrom(t.Of(), x))
 }
 
 // Full adds a tensor whose elements are all x, as the broadcast of a Scalar.
-func (b *Builder) Full(s program.Shape, x float64) program.Value {
+func (b *Builder) Full(s Shape, x float64) Value {
 	scalar := b.Scalar(s.Type, x)
 	if s.Rank() == 0 {
 		return scalar
@@ -147,52 +145,52 @@ func (b *Builder) Full(s program.Shape, x float64) program.Value {
 }
 
 // Iota adds a tensor of the indices along an axis.
-func (b *Builder) Iota(s program.Shape, axis int) program.Value {
-	return b.Op(program.Op{Code: program.Iota, Results: []program.Shape{s}, Axis: axis})
+func (b *Builder) Iota(s Shape, axis int) Value {
+	return b.Op(Op{Code: Iota, Results: []Shape{s}, Axis: axis})
 }
 
 // Convert converts x to a type.
-func (b *Builder) Convert(x program.Value, to program.Type) program.Value {
-	return b.Op(program.Op{Code: program.Convert, Args: []program.Value{x}, Results: []program.Shape{to.Of()}})
+func (b *Builder) Convert(x Value, to Type) Value {
+	return b.Op(Op{Code: Convert, Args: []Value{x}, Results: []Shape{to.Of()}})
 }
 
 // Reshape gives x other dimensions.
-func (b *Builder) Reshape(x program.Value, dims ...int) program.Value {
-	results := []program.Shape{b.Shape(x).Type.Of(dims...)}
-	return b.Op(program.Op{Code: program.Reshape, Args: []program.Value{x}, Results: results})
+func (b *Builder) Reshape(x Value, dims ...int) Value {
+	results := []Shape{b.Shape(x).Type.Of(dims...)}
+	return b.Op(Op{Code: Reshape, Args: []Value{x}, Results: results})
 }
 
 // Broadcast repeats x to the given dimensions. Its axes become the listed ones.
-func (b *Builder) Broadcast(x program.Value, dims []int, axes ...int) program.Value {
-	results := []program.Shape{b.Shape(x).Type.Of(dims...)}
-	return b.Op(program.Op{Code: program.Broadcast, Args: []program.Value{x}, Results: results, Axes: axes})
+func (b *Builder) Broadcast(x Value, dims []int, axes ...int) Value {
+	results := []Shape{b.Shape(x).Type.Of(dims...)}
+	return b.Op(Op{Code: Broadcast, Args: []Value{x}, Results: results, Axes: axes})
 }
 
 // Transpose puts the axes of x in the listed order.
-func (b *Builder) Transpose(x program.Value, axes ...int) program.Value {
-	return b.Op(program.Op{Code: program.Transpose, Args: []program.Value{x}, Axes: axes})
+func (b *Builder) Transpose(x Value, axes ...int) Value {
+	return b.Op(Op{Code: Transpose, Args: []Value{x}, Axes: axes})
 }
 
 // Slice selects the indices from start up to limit along one axis of x.
-func (b *Builder) Slice(x program.Value, axis, start, limit int) program.Value {
+func (b *Builder) Slice(x Value, axis, start, limit int) Value {
 	if axis < 0 || axis >= b.Shape(x).Rank() {
 		b.fail(fmt.Errorf("operation %d (slice): %v has no axis %d", len(b.ops), b.Shape(x), axis))
 		return x
 	}
-	var ranges []program.Range
+	var ranges []Range
 	for _, dim := range b.Shape(x).Dims {
-		ranges = append(ranges, program.Range{Limit: dim, Stride: 1})
+		ranges = append(ranges, Range{Limit: dim, Stride: 1})
 	}
-	ranges[axis] = program.Range{Start: start, Limit: limit, Stride: 1}
-	return b.Op(program.Op{Code: program.Slice, Args: []program.Value{x}, Ranges: ranges})
+	ranges[axis] = Range{Start: start, Limit: limit, Stride: 1}
+	return b.Op(Op{Code: Slice, Args: []Value{x}, Ranges: ranges})
 }
 
 // Concatenate joins tensors along an axis.
-func (b *Builder) Concatenate(axis int, parts ...program.Value) program.Value {
-	return b.Op(program.Op{Code: program.Concatenate, Args: parts, Axis: axis})
+func (b *Builder) Concatenate(axis int, parts ...Value) Value {
+	return b.Op(Op{Code: Concatenate, Args: parts, Axis: axis})
 }
 
 // Reduce combines the elements of x along the axes.
-func (b *Builder) Reduce(combiner program.Code, x program.Value, axes ...int) program.Value {
-	return b.Op(program.Op{Code: program.Reduce, Args: []program.Value{x}, Combiner: combiner, Axes: axes})
+func (b *Builder) Reduce(combiner Code, x Value, axes ...int) Value {
+	return b.Op(Op{Code: Reduce, Args: []Value{x}, Combiner: combiner, Axes: axes})
 }
