@@ -63,11 +63,17 @@ func TestEveryTestJobEndsInTheRecordedBits(t *testing.T) {
 			}
 		})
 	}
-	if added.Len() == 0 {
+	appendBits(t, added.String())
+}
+
+// appendBits adds some lines to bitsFile.
+func appendBits(t *testing.T, lines string) {
+	t.Helper()
+	if lines == "" {
 		return
 	}
 	text, err := os.ReadFile(bitsFile)
-	if err = errors.Join(err, os.WriteFile(bitsFile, append(text, added.String()...), 0o644)); err != nil {
+	if err = errors.Join(err, os.WriteFile(bitsFile, append(text, lines...), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -147,6 +153,9 @@ func TestRecordedBitsBelongToExistingJobs(t *testing.T) {
 	recorded := readBits(t)
 	for _, f := range testJobs() {
 		delete(recorded, f.Name)
+	}
+	for _, p := range testjobs.Programs() {
+		delete(recorded, p.Name)
 	}
 	for name := range recorded {
 		t.Errorf("%s is recorded, but is no test job", name)

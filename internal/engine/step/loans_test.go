@@ -47,6 +47,9 @@ func TestBorrowedSamplesGiveTheSameBits(t *testing.T) {
 	for _, f := range testjobs.Whole() {
 		t.Run(f.Name, func(t *testing.T) {
 			j := must(job.Parse(f.Name, f.Text))(t)
+			if j.Batch.Pooled > 0 {
+				t.Skip("a pooled job cannot have shards")
+			}
 			withShards(j)
 			task := must(openTask(t, j))(t)
 			want := Digest(task, finalState(t, task))

@@ -3,6 +3,7 @@
 //
 //	layers.txt   one model for each kind and option of a layer
 //	jobs/        complete jobs that combine training options
+//	programs.go  jobs with a tensor program
 //
 // The digests of their final states are recorded in train/testdata/bits.txt.
 package testjobs

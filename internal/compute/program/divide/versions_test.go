@@ -30,13 +30,17 @@ func newest(f *program.Function, states int, sizes []int) (*Plan, error) {
 
 var origins = regexp.MustCompile(`,"(origin|Name)":"([^"\\]|\\.)*"`)
 
-// describePlans returns the JSON form of the plans of a function, without what only messages use.
+// describePlan returns the JSON form of a plan, without what only messages use.
+func describePlan(p *Plan) []byte {
+	return origins.ReplaceAll(must(json.Marshal([]any{p.Microbatches, p.Shared, p.Local, p.Stages, p.Update})), nil)
+}
+
+// describePlans describes the plans of a function for some sizes of its microbatches.
 func describePlans(f *program.Function, states, version int, sizes ...[]int) (text []byte) {
 	for _, sizes := range sizes {
-		p := must(New(f, states, sizes, version))
-		text = append(text, must(json.Marshal([]any{p.Microbatches, p.Shared, p.Local, p.Stages, p.Update}))...)
+		text = append(text, describePlan(must(New(f, states, sizes, version)))...)
 	}
-	return origins.ReplaceAll(text, nil)
+	return text
 }
 
 // decisions returns what a version decides, by the name of each case.
@@ -62,8 +66,12 @@ func decisions(version int) map[string][]byte {
 		sizes := someSizes[seed%uint64(len(someSizes))]
 		all[name] = append(all[name], describePlans(generate(seed, sum(sizes)), 2, version, sizes)...)
 	}
+	for name, c := range pooledCases {
+		all["pooled, with "+name] = append(describePlan(c.plan(1, version)), describePlan(c.plan(3, version))...)
+	}
 
 	// Small functions do not reach these.
+	all["thresholds of pooling"] = fmt.Append(nil, mostReplayedBytes, mostReplayedOps, mostBlendDepth, mostTerms)
 	all["thresholds"] = fmt.Append(nil,
 		visitsPerValue, mostWanted, freeFoldingCost, mostFoldedBytes, foldingBudget, leastSaving, mostTimesteps,
 		mostRecorded, leastSeededShare, mostViewDepth, mostViewBytes, elementWork)
