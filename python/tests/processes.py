@@ -2,6 +2,7 @@
 
 import ctypes
 import os
+from pathlib import Path
 
 _PIDFD_OPEN = 434  # the number of that system call on every processor
 
@@ -12,3 +13,8 @@ def open_process(pid: int) -> int:
     if handle < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     return handle
+
+
+def descendants(pid: int) -> list[int]:
+    lists = Path(f"/proc/{pid}/task").glob("*/children")
+    return [p for path in lists for child in map(int, path.read_text().split()) for p in (child, *descendants(child))]

@@ -14,7 +14,7 @@ import numpy as np
 import pytest
 from common import fit, flat, floats, hash_of, regression, stack
 from keras import callbacks, layers
-from processes import open_process
+from processes import descendants, open_process
 
 
 def at_epoch(number, action):
@@ -168,11 +168,6 @@ def two_fits(directory, observer, **where):
     first = fit(model, x, y, epochs=9, dir=directory)
     second = fit(model, x, y, epochs=9, dir=directory, callbacks=[observer], **where)
     return first.history, second.history, hash_of(second), flat(model.weights + model.optimizer.variables).tolist()
-
-
-def descendants(pid):
-    lists = Path(f"/proc/{pid}/task").glob("*/children")
-    return [p for path in lists for child in map(int, path.read_text().split()) for p in (child, *descendants(child))]
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="watches processes through /proc")

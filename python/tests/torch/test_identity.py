@@ -3,6 +3,7 @@
 import io
 import itertools
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -14,6 +15,7 @@ import torch
 from dlnode._data import _blocks
 from dlnode.torch import Cluster, TranslationError, _nodes
 from loops import Trainer, batches, network, seed
+from processes import descendants
 from torch import nn
 
 BATCHES = 150  # more than are read ahead
@@ -25,9 +27,30 @@ def noisy_trainer() -> Trainer:
     return Trainer(model, torch.optim.AdamW(model.parameters()))
 
 
+def hash_of(cluster: Cluster) -> str:
+    """Two calls without a hash must not count as equal."""
+    assert re.fullmatch("[0-9a-f]{64}", cluster.model_sha256)
+    return cluster.model_sha256
+
+
+def test_the_hash_follows_one_weight() -> None:
+    def train(change: float) -> str:
+        seed()
+        model = network()
+        with torch.no_grad():
+            model[0].weight[3, 2] += change
+        own = Trainer(model, torch.optim.SGD(model[3].parameters(), lr=0.1))
+        silent = [(x * (torch.arange(6) != 2), labels) for x, labels in batches()]  # it affects no other weight
+        list(cluster.train(own.step, silent))
+        return hash_of(cluster)
+
+    with Cluster() as cluster:
+        assert train(0) == train(0) != train(1e-6)
+
+
 def second_epoch(own: Trainer, cluster: Cluster) -> tuple[list[float], str]:
     torch.manual_seed(2)
-    return [loss.item() for loss in cluster.train(own.step, batches(BATCHES))], cluster.model_sha256
+    return [loss.item() for loss in cluster.train(own.step, batches(BATCHES))], hash_of(cluster)
 
 
 @pytest.mark.parametrize("options", [{"microbatch": 2}, {"machines": 3, "link": "1Mbit"}], ids=["exact", "quantized"])
@@ -65,15 +88,35 @@ def script(directory: str, last: int) -> tuple[list[float], str]:
             losses.append(loss.item())
             if len(losses) == last:
                 os.kill(os.getpid(), signal.SIGKILL)
-        return losses, cluster.model_sha256
+        return losses, hash_of(cluster)
 
 
 def test_a_killed_script_resumes_within_its_call(uninterrupted: Any, tmp_path: Path, capsys: Any) -> None:
-    code = f"import test_identity; test_identity.script({str(tmp_path)!r}, 40)"
+    code = f"import sys; sys.path.append('..'); import test_identity; test_identity.script({str(tmp_path)!r}, 40)"
     assert subprocess.run([sys.executable, "-c", code], cwd=Path(__file__).parent).returncode == -signal.SIGKILL
     assert script(str(tmp_path), 0) == uninterrupted
     assert "resuming the interrupted call" in capsys.readouterr().err
     assert not list(tmp_path.glob("fit-*"))
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="finds processes through /proc")
+def test_a_call_outlives_a_killed_node(capsys: Any) -> None:
+    own = noisy_trainer()
+    with Cluster(microbatch=4) as cluster:
+        wanted = second_epoch(own, cluster)
+
+    own, losses = noisy_trainer(), []
+    with Cluster(microbatch=4, nodes=2, flags=["--no-standby", "--min-nodes=2"]) as cluster:
+        torch.manual_seed(2)
+        for loss in cluster.train(own.step, batches(BATCHES)):
+            losses.append(loss.item())
+            if len(losses) == 10:  # the nodes have not yet got the last batches
+                _launcher, victim, _other = descendants(os.getpid())
+                os.kill(victim, signal.SIGKILL)
+        assert (losses, hash_of(cluster)) == wanted
+    said = capsys.readouterr().err
+    assert " lost at step " in said
+    assert "has work for only" not in said
 
 
 def test_an_interrupted_call_resumes_only_with_its_data(tmp_path: Path, capsys: Any) -> None:

@@ -8,6 +8,7 @@ import keras
 import numpy as np
 import pytest
 import torch
+from common import hash_of
 from keras import layers, ops
 from loops import SEED
 
@@ -92,17 +93,18 @@ def test_random_numbers_follow_their_seeds() -> None:
     assert logs["mean"][0] == pytest.approx(0.5, abs=0.1)
 
 
-def test_machines_give_one_hash() -> None:
+def test_machines_give_one_hash(capsys: Any) -> None:
     hashes = set()
-    for placement in {}, {"nodes": 2}:
+    for placement in {}, {"nodes": 2, "flags": ["--no-standby", "--min-nodes=2"]}:
         keras.utils.set_random_seed(SEED)
         body = Scale(), layers.Flatten(), layers.Dropout(0.1), layers.Dense(1)
         model = keras.Sequential([keras.Input((6, 6, 2)), *body])
         model.compile("adam", "mse")
         history = dlnode.keras.fit(model, *data(), batch_size=4, epochs=4, machines=2, verbose=0, **placement)
-        hashes.add(history.model_sha256)
+        hashes.add(hash_of(history))
         assert history.history["loss"][-1] < history.history["loss"][0]
     assert len(hashes) == 1
+    assert "has work for only" not in capsys.readouterr().err
 
 
 def test_a_branch_in_python_is_refused() -> None:
