@@ -132,6 +132,11 @@ func (b *Batch) checkColumns() error {
 // partSamples samples. The Hash of the label is ignored.
 func EncodeTensors(previous Hash, l Label, partSamples int, tensors ...program.Tensor) ([]byte, Hash) {
 	l.Flags |= isForStep
+	return EncodeColumns(previous, l, partSamples, tensors...)
+}
+
+// EncodeColumns is like [EncodeTensors], for a batch whose tensors are the columns of the job.
+func EncodeColumns(previous Hash, l Label, partSamples int, tensors ...program.Tensor) ([]byte, Hash) {
 	head := binary.LittleEndian.AppendUint32(l.encode(), uint32(partSamples))
 	head = binary.LittleEndian.AppendUint16(head, uint16(len(tensors)))
 	for _, t := range tensors {

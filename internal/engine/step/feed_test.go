@@ -3,6 +3,7 @@ package step
 import (
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,12 +22,7 @@ func fedTask(t *testing.T, f testjobs.Fed) (*Task, *batches.Block) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	feed := f.Batches()
-	block, err := batches.Decode(testjobs.Block(feed, 0, len(feed)), task.FeedLayout())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return task, block
+	return task, must(f.TensorFeed().Decode(task.FeedLayout()))(t)
 }
 
 func fedSolo(t *testing.T, task *Task, s *State, feed *batches.Block, threads int) *Solo {
@@ -62,6 +58,24 @@ func TestAFedRunResumesFromEachOfItsStatesWithAnyThreads(t *testing.T) {
 	}
 	if s := straight.state; s.Feed.Batches != feed.End || s.Feed.Hash != feed.Batch(feed.End-1).Hash {
 		t.Errorf("the run has ended at %+v, but its feed has %d batches", s.Feed, feed.End)
+	}
+}
+
+func TestBothVersionsOfAFeedGiveOneModel(t *testing.T) {
+	t.Parallel()
+	f := testjobs.Fed{Training: true, Validation: true, Epochs: 4, Seed: 1}
+	task, feed := fedTask(t, f)
+	train := func(feed *batches.Block) []float32 {
+		r := fedSolo(t, task, task.Start(), feed, 1)
+		for !r.Done() {
+			advance(t, r)
+		}
+		return r.state.params
+	}
+	encoded := f.Batches()
+	old := must(batches.Decode(testjobs.Block(encoded, 0, len(encoded)), task.FeedLayout()))(t)
+	if old.HasTensors || !feed.HasTensors || !slices.Equal(train(old), train(feed)) {
+		t.Error("the versions are equal, or the weights differ")
 	}
 }
 

@@ -23,7 +23,10 @@ func fedWorkload(t *testing.T, f testjobs.Fed) *Workload {
 	if err != nil {
 		t.Fatal(err)
 	}
-	completeWorkload(t, w, f.Batches())
+	if w.feed, err = f.TensorFeed().Decode(w.Task.FeedLayout()); err != nil {
+		t.Fatal(err)
+	}
+	completeWorkload(t, w, nil)
 	return w
 }
 

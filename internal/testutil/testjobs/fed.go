@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/data/batches"
 	"github.com/dlnode/dlnode/job"
 )
@@ -18,6 +19,9 @@ const (
 	fedFeatures = 5
 	fedClasses  = 3
 	fedExample  = 12 // samples that are stored
+
+	fedMicrobatch  = 2
+	fedPooledBatch = 12
 )
 
 // Fed describes a small job with a feed, and its batches.
@@ -33,13 +37,13 @@ type Fed struct {
 
 // Text returns the job file. Its data is in the directory "example" beside it.
 func (f Fed) Text() string {
-	batch := "{global: 8, microbatch: 2}"
+	batch := fmt.Sprintf("{global: 8, microbatch: %d}", fedMicrobatch)
 	switch {
 	case f.LocalSteps > 0:
-		const text = "{global: 12, pooled: %d}\nsync: {virtual_workers: %[1]d, local_steps: %d}"
-		batch = fmt.Sprintf(text, f.Pooled, f.LocalSteps)
+		const text = "{global: %d, pooled: %d}\nsync: {virtual_workers: %[2]d, local_steps: %d}"
+		batch = fmt.Sprintf(text, fedPooledBatch, f.Pooled, f.LocalSteps)
 	case f.Pooled > 0:
-		batch = fmt.Sprintf("{global: 12, pooled: %d, rate_factor: 2, rate_warmup: 3}", f.Pooled)
+		batch = fmt.Sprintf("{global: %d, pooled: %d, rate_factor: 2, rate_warmup: 3}", fedPooledBatch, f.Pooled)
 	}
 	return fmt.Sprintf(`
 name: fed
@@ -107,11 +111,16 @@ func fedSamples(r *rand.Rand, n int) (x, y []float32) {
 	return x, y
 }
 
-// Batches returns the encoded batches of the whole run. They have 1 to 20 samples, the epochs have different lengths,
-// every seventh batch asks for a checkpoint, and the third validation is left out.
-func (f Fed) Batches() (all [][]byte) {
+// A fedBatch is a batch of a [Fed] job before it is encoded.
+type fedBatch struct {
+	batches.Label
+	x, y []float32
+}
+
+// draw returns the batches of the whole run. They have 1 to 20 samples, the epochs have different lengths, every
+// seventh batch asks for a checkpoint, and the third validation is left out.
+func (f Fed) draw() (all []fedBatch) {
 	r := rand.New(rand.NewPCG(f.Seed, 1))
-	var hash batches.Hash
 	add := func(label batches.Label, isLast bool) {
 		if isLast {
 			label.Flags |= batches.IsLast
@@ -120,9 +129,7 @@ func (f Fed) Batches() (all [][]byte) {
 			label.Flags |= batches.Saves
 		}
 		x, y := fedSamples(r, label.Samples)
-		var encoded []byte
-		encoded, hash = batches.Encode(hash, label, x, y)
-		all = append(all, encoded)
+		all = append(all, fedBatch{label, x, y})
 	}
 	for epoch := range f.Epochs {
 		for left := 1 + r.IntN(7); f.Training && left > 0; left-- {
@@ -142,7 +149,38 @@ func (f Fed) Batches() (all [][]byte) {
 	return all
 }
 
-// Block returns the file with the batches from first to end-1 of a feed.
+// TensorFeed returns the batches of the whole run as Python writes them: each microbatch is a part.
+func (f Fed) TensorFeed() *TensorFeed {
+	feed, partSamples := &TensorFeed{}, fedMicrobatch
+	if f.Pooled > 0 {
+		partSamples = fedPooledBatch
+	}
+	var hash batches.Hash
+	for _, b := range f.draw() {
+		var columns []program.Tensor
+		if b.Samples > 0 {
+			x, y := program.Float32.Of(b.Samples, fedFeatures), program.Float32.Of(b.Samples)
+			columns = []program.Tensor{program.TensorOf(x, b.x...), program.TensorOf(y, b.y...)}
+		}
+		var encoded []byte
+		encoded, hash = batches.EncodeColumns(hash, b.Label, partSamples, columns...)
+		feed.batches = append(feed.batches, encoded)
+	}
+	return feed
+}
+
+// Batches returns the same batches in version 1 of the format, which stored runs may have.
+func (f Fed) Batches() (all [][]byte) {
+	var hash batches.Hash
+	for _, b := range f.draw() {
+		var encoded []byte
+		encoded, hash = batches.Encode(hash, b.Label, b.x, b.y)
+		all = append(all, encoded)
+	}
+	return all
+}
+
+// Block returns the file with the batches from first to end-1 of a feed of version 1.
 func Block(feed [][]byte, first, end int) []byte {
 	block := batches.Header{First: uint64(first), End: uint64(end)}.Encode()
 	for _, batch := range feed[first:end] {

@@ -144,10 +144,7 @@ func (tr Traced) Open(dir string) (j *job.Job, data dataset.Dataset, start strin
 
 // Batches returns the encoded batches of a whole run with a feed. They are like those of [Fed.Batches].
 func (tr Traced) Batches() ([][]byte, error) {
-	planned, err := tr.labels()
-	if err != nil {
-		return nil, err
-	}
+	planned := tr.labels()
 	r, file := rand.New(rand.NewPCG(5, 5)), tr.File()
 	var hash batches.Hash
 	all := make([][]byte, len(planned))
@@ -156,6 +153,7 @@ func (tr Traced) Batches() ([][]byte, error) {
 		if label.Samples > 0 && file.Step(kind, label.Samples) == nil {
 			further := program.File{Version: file.Version, State: file.State}
 			further.Steps = []program.Step{tr.Step(kind, label.Samples)}
+			var err error
 			if label.Program, err = traced.Encode(&further); err != nil {
 				return nil, err
 			}
@@ -167,17 +165,11 @@ func (tr Traced) Batches() ([][]byte, error) {
 }
 
 // labels returns those of the batches of a whole run with a feed.
-func (tr Traced) labels() (all []batches.Label, err error) {
-	plain := Fed{Training: true, Validation: true, Epochs: tr.Epochs, Seed: 5}.Batches()
-	layout := &batches.Layout{Inputs: []batches.Input{{Width: fedFeatures, Divisor: 1}}, Target: 1, MostSamples: 20}
-	block, err := batches.Decode(Block(plain, 0, len(plain)), layout)
-	if err != nil {
-		return nil, err
+func (tr Traced) labels() (all []batches.Label) {
+	for _, b := range (Fed{Training: true, Validation: true, Epochs: tr.Epochs, Seed: 5}).draw() {
+		all = append(all, b.Label)
 	}
-	for number := range block.End {
-		all = append(all, block.Batch(number).Label)
-	}
-	return all, nil
+	return all
 }
 
 func kindOf(l batches.Label) program.Kind {

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/engine/traced"
 )
 
-// A TensorFeed is the feed of a [Traced] job in version 2 of the format.
+// A TensorFeed is the feed of a [Traced] or a [Fed] job in version 2 of the format.
 type TensorFeed struct {
 	Programs map[batches.Hash]string
 
@@ -18,14 +18,10 @@ type TensorFeed struct {
 
 // TensorFeed is like [Traced.Batches]. A batch that brings its step has a third tensor, of another length and type.
 func (tr Traced) TensorFeed() (*TensorFeed, error) {
-	labels, err := tr.labels()
-	if err != nil {
-		return nil, err
-	}
 	feed := &TensorFeed{Programs: map[batches.Hash]string{}}
 	r, file := rand.New(rand.NewPCG(5, 5)), tr.File()
 	var hash batches.Hash
-	for _, label := range labels {
+	for _, label := range tr.labels() {
 		n, kind := label.Samples, kindOf(label)
 		x, classes := tr.drawSamples(r, n)
 		tensors := []program.Tensor{program.TensorOf(program.Float32.Of(n, tr.features()), x...)}
@@ -40,6 +36,7 @@ func (tr Traced) TensorFeed() (*TensorFeed, error) {
 			}
 			further := program.File{Version: file.Version, State: file.State}
 			further.Steps = []program.Step{tr.Step(kind, n, shifts.Shape)}
+			var err error
 			if label.Program, err = traced.Encode(&further); err != nil {
 				return nil, err
 			}
