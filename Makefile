@@ -33,7 +33,7 @@ RACED ?= $(RACED_CORE) ./internal/tests/chaos ./cmd/dlnode ./cmd/dlnode/internal
 	$(addprefix ./internal/launch/,builds dispatch fleet host pipe runner supervise tuner ui) \
 	./internal/engine/traced $(addprefix ./internal/net/,bucket gate mutualtls) \
 	$(addprefix ./internal/node/,agent inbox journal rendezvous startup swarm) \
-	$(addprefix ./internal/sys/,desktop files interrupt notify proc retry spool) \
+	$(addprefix ./internal/sys/,card/remote desktop files interrupt notify proc retry spool) \
 	$(addprefix ./internal/testutil/,rig watchdog) \
 	./internal/observe/samples ./observe/tensorboard ./internal/observe/web ./train ./train/traintest
 
@@ -68,7 +68,7 @@ all: build test lint
 
 .PHONY: build
 build: ## build the static binary, bin/dlnode
-	go build -ldflags="-s -w -X main.version=$$(scripts/version.sh)" -o bin/dlnode ./cmd/dlnode
+	go run ./cmd/internal/build -o bin/dlnode -- -ldflags="-s -w -X main.version=$$(scripts/version.sh)"
 
 .PHONY: demo
 demo: build ## train on four processes, kill one, and compare the model with that of a single process

@@ -15,10 +15,10 @@ import (
 
 var licenceName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|copyright|patents)([.-].*)?$`)
 
-// licences returns the licences of Go and of all libraries in the program, as most of them want.
-func (s *source) licences(env []string) ([]byte, error) {
-	list, err := s.output(env, "go", "list", "-deps", "-f",
-		"{{with .Module}}{{if not .Main}}{{.Path}}\t{{.Version}}\t{{.Dir}}\t{{$.Dir}}{{end}}{{end}}", "./cmd/dlnode")
+// licences returns the licences of Go and of all libraries in some main packages, as most of them want.
+func (s *source) licences(env, packages []string) ([]byte, error) {
+	const format = "{{with .Module}}{{if not .Main}}{{.Path}}\t{{.Version}}\t{{.Dir}}\t{{$.Dir}}{{end}}{{end}}"
+	list, err := s.output(env, "go", append([]string{"list", "-deps", "-f", format}, packages...)...)
 	if err != nil {
 		return nil, err
 	}

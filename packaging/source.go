@@ -83,9 +83,11 @@ func (s *source) build(platform, tmp string) (program, error) {
 		name += ".exe"
 	}
 	p := program{os: system, arch: arch, path: filepath.Join(tmp, system+"-"+arch, name)}
-	env := []string{"GOOS=" + system, "GOARCH=" + arch, "GOAMD64=v1", "GOARM64=v8.0", "CGO_ENABLED=0", "GOFLAGS=", "GOEXPERIMENT=", "GOFIPS140=off"}
-	_, err := s.output(env, "go", "build", "-trimpath", "-buildvcs=false", "-tags=grpcnotrace", "-gcflags=all=-dwarf=false", // -w would discard it
-		"-ldflags=-s -w -X main.version="+s.version, "-o", p.path, "./cmd/dlnode")
+	env := []string{"GOOS=", "GOARCH=", "GOAMD64=v1", "GOARM64=v8.0", "CGO_ENABLED=0", "GOFLAGS=", "GOEXPERIMENT=", "GOFIPS140=off"}
+	flags := []string{"-trimpath", "-buildvcs=false", "-tags=grpcnotrace", "-gcflags=all=-dwarf=false"} // -w would discard it
+	builder := []string{"./cmd/internal/build", "-platform", platform, "-o", p.path, "--"}
+	link := []string{"-ldflags=-s -w -X main.version=" + s.version}
+	_, err := s.output(env, "go", slices.Concat([]string{"run"}, flags, builder, flags, link)...)
 	if err != nil {
 		return p, err
 	}
@@ -93,7 +95,11 @@ func (s *source) build(platform, tmp string) (program, error) {
 	if err != nil {
 		return p, err
 	}
-	licences, err := s.licences(env)
+	packages := []string{"./cmd/dlnode"}
+	if system == "linux" {
+		packages = append(packages, "./cmd/dlnode-card")
+	}
+	licences, err := s.licences(append(env, "GOOS="+system, "GOARCH="+arch), packages)
 	p.files = []file{{name, 0o755, binary}, {"LICENSES-OF-LIBRARIES", 0o644, licences}}
 	return p, err
 }

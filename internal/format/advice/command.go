@@ -24,7 +24,6 @@ import (
 // A Command is a command line, or some flags to add to one. Its methods return a copy. The zero value has no words.
 type Command struct {
 	words  []string
-	env    []string // NAME=value
 	output string   // the file that receives the standard output; may be empty
 	reader *Command // the command that reads the standard output; may be nil
 }
@@ -87,7 +86,7 @@ func (c Command) String() string { return c.For(shell.Local()) }
 
 // For returns the command for a certain shell. Files store commands for [shell.POSIX] on every system.
 func (c Command) For(s shell.Shell) string {
-	text := c.assignments(s) + s.Join(c.words)
+	text := s.Join(c.words)
 	if c.output != "" {
 		text += " > " + s.Join([]string{c.output})
 	}

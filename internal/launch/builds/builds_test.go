@@ -37,9 +37,11 @@ func write(t *testing.T, path string, content []byte) {
 // newCheckout returns the source of a dlnode that prints its release.
 func newCheckout(t *testing.T) string {
 	dir := filepath.Join(t.TempDir(), "my clone")
-	write(t, filepath.Join(dir, "go.mod"), []byte("module "+module+"\n"))
+	write(t, filepath.Join(dir, "go.mod"), []byte("module "+module+"\ngo 1.27\n"))
 	const program = "package main\nvar version string\nfunc main() { print(version) }\n"
 	write(t, filepath.Join(dir, "cmd/dlnode/main.go"), []byte(program))
+	write(t, filepath.Join(dir, childPackage, "main.go"), []byte("package main\nfunc main() {}\n"))
+	check(t, os.CopyFS(filepath.Join(dir, builderPackage), os.DirFS(filepath.Join("../../..", builderPackage))))
 	return dir
 }
 
@@ -114,6 +116,7 @@ func TestOtherSourceIsNotTakenForThatOfTheProgram(t *testing.T) {
 		{"1.2.0", "echo >README.md; cp more.go a_test.go; " + later + "main.go a_test.go", false, nil},
 		{"1.3.0", "true", false, errNoSource},
 		{"1.2.0", "echo >>more.go; " + old + "more.go", false, errEdited},
+		{"1.2.0", "echo >>../dlnode-card/main.go", false, errEdited},
 		{"1.2.0", "rm more.go", false, errEdited},
 		{"1.2.0", "cp more.go new.go; " + old + "new.go", false, nil},
 		{"1.2.0", "cp more.go new.go; " + later + "new.go", false, errEdited},

@@ -80,10 +80,9 @@ func (f *Finder) compiledPath(own *Build, p Platform) string {
 
 // command returns the command that compiles the program in a checkout, with the settings of a release.
 func (f *Finder) command(p Platform, out string) advice.Command {
-	system, arch, _ := strings.Cut(string(p), "/")
-	return advice.Program("go", "build", "-trimpath", "-buildvcs=false", "-tags=grpcnotrace",
-		"-gcflags=all=-dwarf=false", "-ldflags=-s -w -X main.version="+f.release, "-o", out, mainPackage).
-		Env("GOOS", system).Env("GOARCH", arch)
+	return advice.Program("go", "run", builderPackage, "-platform", string(p), "-o", out, "--",
+		"-trimpath", "-buildvcs=false", "-tags=grpcnotrace", "-gcflags=all=-dwarf=false",
+		"-ldflags=-s -w -X main.version="+f.release)
 }
 
 // compile runs the command. The program appears whole or not at all, since another process may be looking for it.
@@ -99,9 +98,9 @@ func (f *Finder) compile(ctx context.Context, own *Build, checkout string, p Pla
 	command := f.command(p, partial)
 	cmd := exec.CommandContext(ctx, command.Words()[0], command.Words()[1:]...)
 	cmd.Dir = checkout
-	anyHost := []string{"CGO_ENABLED=0", "GOAMD64=v1", "GOARM64=v8.0"} // whatever the user has set for this computer
-	cmd.Env = slices.Concat(cmd.Environ(), anyHost, command.Environment())
-	cmd.WaitDelay = time.Second // compilers may keep the output open
+	anyHost := []string{"CGO_ENABLED=0", "GOAMD64=v1", "GOARM64=v8.0"}            // whatever the user has set for this computer
+	cmd.Env = slices.Concat(cmd.Environ(), anyHost, []string{"GOOS=", "GOARCH="}) // the builder runs here
+	cmd.WaitDelay = time.Second                                                   // compilers may keep the output open
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s (%w)", strings.TrimSpace(string(text)), err)
 	}

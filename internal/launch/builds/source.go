@@ -14,8 +14,12 @@ import (
 	"time"
 )
 
-// mainPackage is the program's package in a checkout.
-const mainPackage = "./cmd/dlnode"
+// The packages in a checkout: the program, its child for GPUs, and the command that compiles both into one file.
+const (
+	mainPackage    = "./cmd/dlnode"
+	childPackage   = "./cmd/dlnode-card"
+	builderPackage = "./cmd/internal/build"
+)
 
 // The reasons why the running program cannot be compiled again. Each continues a sentence.
 var (
@@ -124,8 +128,8 @@ const inputsFormat = `{{define "files"}}{{range .}}{{println .}}{{end}}{{end}}` 
 	`{{template "files" .IgnoredGoFiles}}{{template "files" .IgnoredOtherFiles}}{{end}}`
 
 func listInputs(ctx context.Context, checkout string) (inputs, error) {
-	list := exec.CommandContext(ctx, "go", "list", "-buildvcs=false", "-deps", "-f", inputsFormat, mainPackage)
-	list.Dir = checkout
+	list := exec.CommandContext(ctx, "go", "list", "-buildvcs=false", "-deps", "-f", inputsFormat, mainPackage, childPackage)
+	list.Dir, list.Env = checkout, append(list.Environ(), "GOOS=linux") // no other system has the child
 	var complaint strings.Builder
 	list.Stderr = &complaint
 	out, err := list.Output()

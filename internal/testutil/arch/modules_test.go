@@ -13,7 +13,7 @@ import (
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 )
 
-// modulesFile lists the modules that the program links on any system, one per line.
+// modulesFile lists the modules that the program and its child for GPUs link on any system, one per line.
 const modulesFile = "testdata/modules.txt"
 
 var update = flag.Bool("update", false, "rewrite "+modulesFile)
@@ -25,6 +25,9 @@ func TestTheLinkedModulesAreListed(t *testing.T) {
 	var linked []string
 	for _, target := range append([]string{"GOOS=linux GOARCH=amd64"}, otherSystems...) {
 		cmd := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}", "./cmd/dlnode")
+		if !strings.Contains(target, "GOOS=") || strings.Contains(target, "GOOS=linux") {
+			cmd.Args = append(cmd.Args, "./cmd/dlnode-card")
+		}
 		cmd.Dir, cmd.Env, cmd.Stderr = root, environment(target), os.Stderr
 		out, err := cmd.Output()
 		if err != nil {

@@ -74,6 +74,7 @@ var middle = []string{"cluster", "allreduce", "shard", "nn", "optim", "checkpoin
 // libraries lists where each outside library may be imported: a pattern of files, or a directory with all below it.
 var libraries = map[string][]string{
 	"github.com/cespare/xxhash/v2":     {"internal/data/record/", "internal/data/column/id.go"},
+	"github.com/ebitengine/purego":     {"internal/sys/card/cuda/"},
 	"github.com/gofrs/flock":           {"internal/sys/files/"},
 	"github.com/hashicorp/memberlist":  {"cluster/gossip*.go"},
 	"google.golang.org/grpc":           {"allreduce/rpc/", "internal/net/"},
@@ -182,7 +183,8 @@ var withoutLibraries = map[string][]string{
 	"internal/net/view":     networkLibraries,
 	"infer":                 networkLibraries,
 	"internal/engine/step":  networkLibraries,
-	"train":                 {"github.com/minio", "github.com/aws"},
+	"cmd/dlnode":            {"github.com/ebitengine/purego"}, // it would make the program dynamic
+	"train":                 {"github.com/ebitengine/purego", "github.com/minio", "github.com/aws"},
 	"internal/node/replica": networkLibraries,
 }
 
