@@ -142,7 +142,7 @@ func (j *judge) checkExchanges() {
 	}
 	for _, rank := range odd {
 		const text = "%s computed the sums of the exchanges of step %d with a different result than %d other nodes: " +
-			"it has a faulty CPU or memory"
+			"it has a faulty processor or memory"
 		evidence := fmt.Sprintf(text, j.view.Members[rank].ID, j.attempt.Step, len(sums)-len(odd))
 		j.verdict.Faults = append(j.verdict.Faults, Fault{rank, evidence})
 		j.verdict.Rollback = true

@@ -305,7 +305,7 @@ func (j *judge) resolveDispute(now []claim) {
 func (j *judge) blameOddClaims(what string, earlier, now []claim) {
 	v, vd := j.view, j.verdict
 	blame := func(c claim, format string, args ...any) {
-		text := v.Members[c.Rank].ID + " " + fmt.Sprintf(format, args...) + ": it has a faulty CPU or memory"
+		text := v.Members[c.Rank].ID + " " + fmt.Sprintf(format, args...) + ": it has a faulty processor or memory"
 		vd.Faults = append(vd.Faults, Fault{c.Rank, text})
 	}
 	var consistent []claim

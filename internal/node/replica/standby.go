@@ -280,7 +280,7 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 	case digest != r.digests[0]:
 		n.standby.rehearsal = nil
 		n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf(
-			"%s computed %s twice, with different results (%016x, then %016x): it has a faulty CPU or memory", self, what, r.digests[0], digest)}})
+			"%s computed %s twice, with different results (%016x, then %016x): it has a faulty processor or memory", self, what, r.digests[0], digest)}})
 	case digest == r.head.Claim.Digest:
 		r.attempt.SpotChecks = nil
 		n.computeRehearsal(now)
@@ -291,7 +291,7 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 		// faulty node, if the fault persists and there are enough nodes for a majority.
 		n.standby.rehearsal = nil
 		n.report(now, report.EventFault, r.from, fmt.Sprintf("%s, which trains alone, computed %s with a different result (%016x) than %s on standby (%016x): "+
-			"one of them has a faulty CPU or memory", r.from, what, r.head.Claim.Digest, self, digest), 0)
+			"one of them has a faulty processor or memory", r.from, what, r.head.Claim.Digest, self, digest), 0)
 		n.rollBack(now, view.Rollback{Generation: n.views.Generation(), At: noVersion})
 		n.views.Moved(n.stateVersion())
 		n.views.ResumeAll(now, fmt.Sprintf("recomputing from step %d on all nodes to identify the faulty node", n.state.Step))
