@@ -34,7 +34,7 @@ var outsideRuns = strings.Fields(`
 	internal/launch/host/keep_report.go internal/node/swarm/cache.go cmd/dlnode/internal/frames/jobs.go ` +
 
 	// Generators.
-	`internal/compute/kernel/gen/ deploy/k8s/check/`)
+	`internal/compute/kernel/gen/ cmd/internal/build/ deploy/k8s/check/`)
 
 // namedByTheUser lists the files that may use the functions of package files, because they also open a path that the
 // user or the data has named.

@@ -11,8 +11,11 @@ import (
 	"testing"
 )
 
-// mayKnowTheSystem lists internal/sys, and the code that tests the product or simulates faults.
-var mayKnowTheSystem = []string{"internal/sys/", "internal/testutil/", "internal/tests/"}
+// mayKnowTheSystem lists internal/sys, the child for GPUs with the command that embeds it, and the code that tests the
+// product or simulates faults.
+var mayKnowTheSystem = []string{
+	"internal/sys/", "cmd/dlnode-card/", "cmd/internal/build/", "internal/testutil/", "internal/tests/",
+}
 
 // portableErrors lists the names of package syscall that other code may use: Go maps ENOTDIR to the error of Windows, and the last three
 // stand for conditions that only Unix has.

@@ -139,7 +139,8 @@ func (c *child) end(cause error) error {
 			state = strings.TrimSuffix(fmt.Sprint(c.process.ProcessState, ": ", complaint), ": ")
 		case <-time.After(exitWait):
 		}
-		if c.cause = cause; cause == nil {
+		c.cause = cause
+		if cause == nil {
 			c.cause = fmt.Errorf("it has disappeared: the process of its driver has ended (%s)", state)
 		}
 	})
