@@ -1,0 +1,287 @@
+package gpu
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/compute/device"
+	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/plain"
+	"github.com/dlnode/dlnode/internal/sys/card"
+)
+
+// A plan is code whose kernels are loaded.
+type plan struct {
+	device    *Device
+	code      *Code
+	kernels   []*loadedKernel
+	constants device.Buffer // from the first Bind on
+}
+
+// Compile implements device.Device.
+func (d *Device) Compile(ctx context.Context, g *device.Graph, progress func()) (device.Plan, error) {
+	code, err := Compile(g, d.options.Tuning)
+	if err != nil {
+		return nil, &device.Failure{Device: d.Name(), Err: err, IsPermanent: true}
+	}
+	kernels, err := d.kernels.load(ctx, code.Kernels, func(loaded int) {
+		if progress != nil {
+			progress()
+		}
+		if d.options.Progress != nil {
+			d.options.Progress(loaded, len(code.Kernels))
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	code.Kernels = nil // the texts may have many megabytes
+	return &plan{device: d, code: code, kernels: kernels}, nil
+}
+
+func (p *plan) Close() {
+	p.device.Free(p.constants)
+	p.device.afterQueue(func() error { return p.device.kernels.release(p.kernels) })
+}
+
+func (p *plan) Bind(places []device.Buffer) (_ device.Work, err error) {
+	d := p.device
+	if p.constants.Bytes < p.code.ConstantBytes {
+		if p.constants, err = d.Alloc(p.code.ConstantBytes); err != nil {
+			return nil, err
+		}
+		for _, t := range p.code.constants {
+			d.Write(p.constants.Slice(t.offset, len(t.data)), t.data)
+		}
+	}
+	return &work{plan: p, places: slices.Clone(places)}, nil
+}
+
+// A work has the graphs of a plan for some buffers.
+type work struct {
+	*plan
+	places []device.Buffer
+
+	arena    device.Buffer // for which the graphs are recorded
+	graphs   []card.Graph
+	sections []sequence // nil before the first run
+}
+
+// A sequence is a list of graphs, and of what the host does between them.
+type sequence []func(context.Context) error
+
+func (s sequence) run(ctx context.Context) error {
+	for _, step := range s {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *work) Close() {
+	w.device.forget(w.graphs)
+	w.graphs, w.sections = nil, nil
+}
+
+func (d *Device) forget(graphs []card.Graph) {
+	for _, graph := range graphs {
+		d.afterQueue(func() error { return d.card.Forget(graph) })
+	}
+}
+
+func (w *work) Run(ctx context.Context, section int) error {
+	if err := w.ensureRecorded(); err != nil {
+		return err
+	}
+	return w.sections[section].run(ctx)
+}
+
+func (w *work) ensureRecorded() error {
+	d := w.device
+	if err := d.growArena(w.code.ArenaBytes); err != nil {
+		return err
+	}
+	if w.sections == nil || w.arena != d.arena {
+		w.Close()
+		w.arena = d.arena
+		for _, groups := range w.code.sections {
+			w.sections = append(w.sections, w.record(groups))
+		}
+	}
+	return d.failure
+}
+
+// memory returns where a tensor lies.
+func (w *work) memory(t *tensor) device.Buffer {
+	switch t = t.root(); t.space {
+	case inPlace:
+		return w.places[t.offset].Slice(0, t.bytes())
+	case inConstants:
+		return w.constants.Slice(t.offset, t.bytes())
+	}
+	return w.arena.Slice(t.offset, t.bytes())
+}
+
+// unrolled replaces each loop with a known number of iterations by these.
+func unrolled(groups []*group) (flat []*group) {
+	for _, g := range groups {
+		if c := g.control(); c != nil && c.isCounted {
+			flat = append(flat, slices.Repeat(unrolled(c.bodies[1]), c.iterations)...)
+		} else {
+			flat = append(flat, g)
+		}
+	}
+	return flat
+}
+
+// record makes a graph of each stretch of launches that needs no decision of the host.
+func (w *work) record(groups []*group) (s sequence) {
+	d := w.device
+	for groups = unrolled(groups); len(groups) > 0 && d.failure == nil; {
+		n := slices.IndexFunc(groups, func(g *group) bool { return g.control() != nil })
+		if n == 0 {
+			s, groups = append(s, w.direct(groups[0].control())), groups[1:]
+			continue
+		}
+		if n < 0 {
+			n = len(groups)
+		}
+		graph, err := d.card.Record(w.launches(groups[:n]))
+		if d.check(err) != nil {
+			break
+		}
+		most := longestTime(groups[:n])
+		w.graphs, groups = append(w.graphs, graph), groups[n:]
+		s = append(s, func(context.Context) error {
+			d.launch(graph, most)
+			return nil
+		})
+	}
+	return s
+}
+
+// longestTime returns a time that even the slowest card does not need for the products in some groups.
+func longestTime(groups []*group) time.Duration {
+	const leastOperationsPerNanosecond = 10
+	operations := 0.0
+	for _, g := range groups {
+		operations += g.problem().Operations()
+	}
+	return time.Duration(operations / leastOperationsPerNanosecond)
+}
+
+func (w *work) launch(g *group) card.Launch {
+	l := card.Launch{Kernel: w.kernels[g.kernel].handle, Blocks: g.blocks, Threads: g.threads}
+	for _, t := range g.args {
+		l.Args = append(l.Args, card.Address(w.memory(t).Address))
+	}
+	return l
+}
+
+// launches lets each launch wait for the last writer of its memory, and a writer also for the readers since then. It
+// leaves out what follows from other dependencies.
+func (w *work) launches(groups []*group) (launches []card.Launch) {
+	writer, readers := map[*tensor][]int{}, map[*tensor][]int{}
+	ancestors := make([][]uint64, len(groups)) // a set of bits for each launch
+	for i, g := range groups {
+		var earlier []int
+		for _, t := range g.args {
+			if earlier = append(earlier, writer[t]...); !g.writes(t) {
+				readers[t] = append(readers[t], i)
+				continue
+			}
+			for _, dead := range t.replaces {
+				earlier = append(append(earlier, writer[dead]...), readers[dead]...)
+			}
+			earlier = append(earlier, readers[t]...)
+			writer[t], readers[t] = []int{i}, nil
+		}
+		slices.Sort(earlier)
+		l, own := w.launch(g), make([]uint64, i/64+1)
+		for _, j := range slices.Backward(earlier) {
+			if own[j/64]>>(j%64)&1 == 0 {
+				l.After = append(l.After, j)
+				own[j/64] |= 1 << (j % 64)
+				for word, bits := range ancestors[j] {
+					own[word] |= bits
+				}
+			}
+		}
+		launches, ancestors[i] = append(launches, l), own
+	}
+	return launches
+}
+
+// direct returns the function with which the host runs a control.
+func (w *work) direct(c *control) func(context.Context) error {
+	bodies := make([]sequence, len(c.bodies))
+	for i, groups := range c.bodies {
+		bodies[i] = w.record(groups)
+	}
+	switch c.op.Code {
+	case program.While:
+		return func(ctx context.Context) error { return w.while(ctx, c, bodies[0], bodies[1]) }
+	case program.Conditional:
+		return func(ctx context.Context) error {
+			index, err := w.readFlag(c.flag)
+			if err != nil {
+				return err
+			}
+			return bodies[min(index, uint32(len(bodies)-1))].run(ctx)
+		}
+	}
+	return func(context.Context) error { return w.applyOnHost(c) }
+}
+
+func (w *work) readFlag(t *tensor) (uint32, error) {
+	flag := program.NewTensor(program.Uint32.Of())
+	w.device.Read(flag.Data[:t.bytes()], w.memory(t))
+	err := w.device.Wait()
+	return program.Elements[uint32](flag)[0], err
+}
+
+func (w *work) while(ctx context.Context, c *control, condition, body sequence) error {
+	for done := 0; ctx.Err() == nil; done++ {
+		if err := condition.run(ctx); err != nil {
+			return err
+		}
+		if holds, err := w.readFlag(c.flag); err != nil || holds == 0 {
+			return err
+		}
+		if done == c.op.Bound {
+			return fmt.Errorf("%w of %d iterations", plain.ErrBound, c.op.Bound)
+		}
+		if err := body.run(ctx); err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (w *work) applyOnHost(c *control) error {
+	for number := range c.results[0].copies() {
+		memory := func(v view) device.Buffer { return w.memory(v.of).Slice(number*v.shape().Bytes(), v.shape().Bytes()) }
+		var args, results []program.Tensor
+		for i, v := range c.operands {
+			args = append(args, program.NewTensor(v.shape()))
+			w.device.Read(args[i].Data, memory(v))
+		}
+		if err := w.device.Wait(); err != nil {
+			return err
+		}
+		for _, v := range c.results {
+			results = append(results, program.NewTensor(v.shape()))
+		}
+		scratch := program.NewTensor(program.Uint8.Of(plain.ScratchBytes(c.op, program.ShapesOf(args))))
+		if err := plain.Apply(c.op, args, results, scratch.Data, nil); err != nil {
+			return err
+		}
+		for i, v := range c.results {
+			w.device.Write(memory(v), results[i].Data)
+		}
+	}
+	return nil
+}
