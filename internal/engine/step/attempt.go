@@ -40,6 +40,7 @@ type Attempt struct {
 
 	fed       []*fedBatch     // the samples of Fed, as far as they have arrived; nil in a log entry
 	exchanged *exchangeRecord // nil without exchanges; the engine starts it
+	isKept    bool            // the engine keeps the complete sum on its device, so the all-reduce has no vector
 	isReplay  bool            // exchanged is complete, from an earlier computation
 
 	// These are set by Bind.

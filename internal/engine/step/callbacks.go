@@ -46,6 +46,7 @@ func (t *Task) decideNext(s *State) {
 
 // keepBest records the current weights as the best ones, unless the base is better.
 func (t *Task) keepBest(s *State) {
+	s.refresh()
 	best := s.params
 	if s.BaseIsBest = t.baseIsBest(s); s.BaseIsBest {
 		best = t.initial().params

@@ -37,15 +37,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // affects only the node's own parameters, at the next update.
 // The exception is State.watchedSlots, which are also covered fully.
 func WatchSum(s *State, parallel ParallelFor) uint64 {
-	block := int(s.Transition % watchBlocks)
-	vectors := [][]float32{s.params[:s.dense]}
-	for _, slot := range s.watchedSlots {
-		vectors = append(vectors, s.slots[slot])
-	}
-	for _, v := range append(s.slots[:s.denseSlots:s.denseSlots], s.best[:min(s.dense, len(s.best))]) {
-		vectors = append(vectors, v[len(v)*block/watchBlocks:len(v)*(block+1)/watchBlocks])
-	}
-	crc := Checksum(parallel, vectors)
+	crc := s.checksum(parallel, s.watchedVectors())
 	small := uint32(0)
 	for _, e := range [][]int16{s.GradExps, s.TrainExps, s.EvalExps} {
 		small = crc32.Update(small, castagnoli, tensors.Bytes(e))
@@ -67,15 +59,28 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 		s.tables[i].ensureChecksums(parallel)
 		small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{s.tables[i].digest}))
 	}
-	if block == 0 {
+	if s.Transition%watchBlocks == 0 {
 		small = s.historyChecksum(small)
 	}
 	return uint64(crc) | uint64(small)<<32
 }
 
+// watchedVectors returns the parts of the vectors that WatchSum covers.
+func (s *State) watchedVectors() [][]float32 {
+	block := int(s.Transition % watchBlocks)
+	vectors := [][]float32{s.params[:s.dense]}
+	for _, slot := range s.watchedSlots {
+		vectors = append(vectors, s.slots[slot])
+	}
+	for _, v := range append(s.slots[:s.denseSlots:s.denseSlots], s.best[:min(s.dense, len(s.best))]) {
+		vectors = append(vectors, v[len(v)*block/watchBlocks:len(v)*(block+1)/watchBlocks])
+	}
+	return vectors
+}
+
 // AuditSum returns a checksum of the optimizer state, the other vectors and the history. It is never 0.
 func AuditSum(s *State, parallel ParallelFor) uint64 {
-	crc := Checksum(parallel, append(slices.Concat(s.slots, s.periodStart), s.best))
+	crc := s.checksum(parallel, append(slices.Concat(s.slots, s.periodStart), s.best))
 	return uint64(crc) | uint64(s.historyChecksum(0)|1)<<32
 }
 

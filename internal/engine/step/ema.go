@@ -86,6 +86,7 @@ type modelView struct {
 }
 
 func (s *State) model() modelView {
+	s.refresh()
 	if s.Next != Update {
 		return modelView{params: s.params}
 	}

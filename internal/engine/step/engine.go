@@ -39,12 +39,15 @@ type Contribution struct {
 	SpotDigests   []uint64      // of the microbatches in Attempt.SpotChecks
 	SpotCheckTime time.Duration // spent on microbatches that were computed only for their digest
 
+	Compiling time.Duration // spent on preparing a device, which later steps need not do again
+
 	overflow  overflow
 	nextCosts costs
 	found     findings
 	exchanges exchangeReport
 	trailers  []byte    // of a program: see appendTrailer
 	carried   []float32 // as in Gradient
+	fetch     fetcher   // likewise
 }
 
 // Input is the time spent loading samples. It is for display only.
@@ -377,8 +380,7 @@ func (e *Engine) collect(ctx context.Context, a *Attempt, parallel ParallelFor) 
 		c.IDSum += w.idSum
 		c.Scalars.Merge(w.scalars[a.Kind])
 	}
-	var err error
-	c.trailers, c.carried, err = e.passes.collect(ctx, e.workers[0], a)
+	err := e.passes.collect(ctx, e.workers[0], a, &c)
 	return c, err
 }
 
@@ -409,27 +411,46 @@ func (e *Engine) firstOfNextStep(a *Attempt, i int) microbatch {
 // in Pool.Compute.
 func (e *Engine) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (Contribution, error) {
 	e.begin(a, r, ready)
-	left := r
+	c := &computation{ctx: ctx, attempt: a, params: params, checks: a.extraSpotChecks(e.task, r)}
+	return e.run(c, callerThread{e})
+}
+
+// run computes a contribution that has begun.
+func (e *Engine) run(c *computation, t threads) (Contribution, error) {
+	if exchange, err := e.passes.compute(e, c, t); exchange != nil || err != nil {
+		return Contribution{Exchange: exchange}, err
+	}
+	return e.collect(c.ctx, c.attempt, t.ParallelFor)
+}
+
+// callerThread is the goroutine that has called Engine.Compute.
+type callerThread struct{ *Engine }
+
+func (callerThread) ParallelFor(n int, do func(i int)) { Sequential(n, do) }
+
+func (e callerThread) runWorkers(c *computation) (exchange []byte, err error) {
+	a, left := c.attempt, e.share
 	if HasExchanges(e.task, a) {
-		if message, err := e.computeInLockstep(ctx, a, params, resumeInOrder); message != nil || err != nil {
-			return Contribution{Exchange: message}, err
+		e.startPasses(a, c.params)
+		if exchange, err := e.computeInLockstep(c.ctx, a, resumeInOrder); exchange != nil || err != nil {
+			return exchange, err
 		}
 		left = shard.Range{}
 	}
 	w := e.workers[0]
-	w.ctx = ctx
+	w.ctx = c.ctx
 	for i := left.Lo; i < left.Hi; i++ {
-		if _, err := w.take(a, a.Unit(i), w.fused.microbatches, params, microbatch{}); err != nil {
-			return Contribution{}, err
+		if _, err := w.take(a, a.Unit(i), w.fused.microbatches, c.params, microbatch{}); err != nil {
+			return nil, err
 		}
 	}
-	if _, err := w.flush(params); err != nil {
-		return Contribution{}, err
+	if _, err := w.flush(c.params); err != nil {
+		return nil, err
 	}
-	for _, mb := range a.extraSpotChecks(e.task, r) {
-		if err := w.spotCheck(ctx, a, mb, params); err != nil {
-			return Contribution{}, err
+	for _, mb := range c.checks {
+		if err := w.spotCheck(c.ctx, a, mb, c.params); err != nil {
+			return nil, err
 		}
 	}
-	return e.collect(ctx, a, Sequential)
+	return nil, nil
 }

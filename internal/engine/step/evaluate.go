@@ -73,11 +73,11 @@ func (p *Pool) evaluate(ctx context.Context, params []float32, exps []int16, pro
 	plan := t.EvalPlan
 	p.team.Linger(true)
 	for {
-		running, workers := p.begin(ctx, a, shard.Range{Hi: plan.Microbatches()}, params, nil)
+		running := p.begin(ctx, a, shard.Range{Hi: plan.Microbatches()}, params, nil)
 		if progress != nil {
 			running.progress = func(units int) { progress(min(units*plan.Micro, plan.N), plan.N) }
 		}
-		c, err := p.run(running, workers)
+		c, err := p.engine.run(running, p)
 		if err != nil {
 			return nil, err
 		}

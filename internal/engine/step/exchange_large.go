@@ -9,6 +9,7 @@ import (
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/engine/traced"
 )
 
 // If every rank received every part of a large exchange, its traffic would grow with the number of microbatches. So a
@@ -20,14 +21,12 @@ import (
 // The checks of exchange_checks.go treat the summary as the part. They also compare the sum of the integers that were
 // sent with that of the totals.
 
-// LargeExchange is the length above which an exchange is an integer all-reduce. A change would change results.
-const LargeExchange = 1 << 15
+// LargeExchange is the length above which an exchange is an integer all-reduce.
+const LargeExchange = traced.LargeExchange
 
 const (
-	gridBlock = 256 // values that share a grid
-
-	// A total has at most totalBits bits. The all-reduce delivers float32, and two of these hold so many exactly.
-	totalBits = 47
+	gridBlock = traced.GridBlock
+	totalBits = traced.TotalBits
 
 	leastExponent     = -900 // of a grid, so that its inverse is finite
 	nonFiniteExponent = math.MaxInt16

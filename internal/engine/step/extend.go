@@ -12,6 +12,7 @@ import (
 
 // restore swaps the weights of the last epoch with those of the best. State.best then holds the last ones, from which the run can resume.
 func (t *Task) restore(s *State) {
+	s.willWrite()
 	s.forgetChecksums()
 	if !t.keepsLast() {
 		copy(s.params, s.best)

@@ -223,6 +223,9 @@ func WithSizes(t *Task, c allreduce.Config) allreduce.Config {
 // The divisor follows from the plan, so that a total can be divided before all headers have arrived. If the ranks loaded different
 // samples, Judge ends the run.
 func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums) {
+	if a.Alone && a.isKept {
+		return
+	}
 	prepareMean(t, op, a, s, t.scheme.divisor(t, a))
 	if !t.hasVirtualWorkers(a) {
 		return

@@ -104,7 +104,7 @@ func (*layerTrainer) validationBatchSize(t *Task) int { return max(1, t.EvalPlan
 
 func (*layerTrainer) fedMicrobatch(t *Task) int { return t.Plan.Micro }
 
-func (l *layerTrainer) newPasses(int) passes { return &layerPasses{l.exchanges} }
+func (l *layerTrainer) newPasses(int) passes { return &layerPasses{exchanges: l.exchanges} }
 
 func (l *layerTrainer) exchangesOf(a *Attempt) []exchangeSize {
 	if a.Kind != Update {

@@ -7,7 +7,10 @@ import (
 )
 
 // layerPasses computes each microbatch in the workspace of its worker.
-type layerPasses struct{ exchanges []exchangeSize }
+type layerPasses struct {
+	onThreads
+	exchanges []exchangeSize
+}
 
 func (*layerPasses) begin(*Attempt) {}
 
@@ -61,8 +64,6 @@ func (*layerPasses) hashResults(w *worker, h *sampleHash) {
 	}
 }
 
-func (*layerPasses) collect(context.Context, *worker, *Attempt) ([]byte, []float32, error) {
-	return nil, nil, nil
-}
+func (*layerPasses) collect(context.Context, *worker, *Attempt, *Contribution) error { return nil }
 
 func (*layerPasses) release() int { return 0 }

@@ -41,7 +41,7 @@ type lockstepPass struct {
 
 // begin is called before each pass.
 func (p *lockstepPass) begin(record *exchangeRecord, sizes []exchangeSize) {
-	p.record, p.sizes, p.done, p.checksum = record, sizes, 0, 0
+	p.record, p.sizes, p.done, p.checksum, p.err = record, sizes, 0, 0, nil
 }
 
 // exchange implements nn.Workspace.Exchange.
@@ -49,6 +49,16 @@ func (w *worker) exchange(part []float64) { w.exchangeAndGather(part, nil) }
 
 // exchangeAndGather is like exchange, and also sends some bytes to the record of each rank.
 func (w *worker) exchangeAndGather(part []float64, gathered []byte) {
+	w.offer(part, gathered)
+	p, index := &w.lockstep, w.lockstep.done-1
+	if p.record == nil || index == len(p.record.sums) && !p.pause(struct{}{}) {
+		return
+	}
+	copy(p.part, p.record.sums[index])
+}
+
+// offer records what the worker's pass sends in its next exchange.
+func (w *worker) offer(part []float64, gathered []byte) {
 	p := &w.lockstep
 	if p.done == len(p.sizes) || p.sizes[p.done] != (exchangeSize{Values: len(part), GatheredBytes: len(gathered)}) {
 		panic(fmt.Sprintf("step: the model has not planned exchange %d, of %d values", p.done, len(part)))
@@ -60,18 +70,8 @@ func (w *worker) exchangeAndGather(part []float64, gathered []byte) {
 	unifyNaNs(part)
 	p.encoded = append(appendPart(p.encoded[:0], part), gathered...)
 	p.checksum = kernel.CRC32C(p.checksum, p.encoded)
-	index := p.done
+	p.part = part
 	p.done++
-	if p.record == nil {
-		return
-	}
-	if index == len(p.record.sums) {
-		p.part = part
-		if !p.pause(struct{}{}) {
-			return
-		}
-	}
-	copy(part, p.record.sums[index])
 }
 
 // startPass creates the coroutine that computes a unit of an attempt. then is as in computeUnit.
@@ -92,7 +92,7 @@ func (w *worker) resumePass(ctx context.Context) {
 	}
 }
 
-// A resumeAll calls resumePass for some workers, and returns when all have paused or ended.
+// A resumeAll continues the passes of some workers, and returns when all have paused or ended.
 type resumeAll func(ctx context.Context, workers []*worker)
 
 // resumeInOrder is a resumeAll on the caller's goroutine.
@@ -126,17 +126,17 @@ func (p *Pool) resumeOnThreads(ctx context.Context, workers []*worker) {
 	})
 }
 
+// startPasses creates the coroutines of the rank's share, unless they have paused.
+func (e *Engine) startPasses(a *Attempt, params []float32) {
+	for i := 0; i < e.share.Len() && e.paused == nil; i++ {
+		e.workers[i].startPass(a, a.Unit(e.share.Lo+i), params, e.firstOfNextStep(a, i))
+	}
+}
+
 // computeInLockstep computes the rank's share of an attempt with exchanges, from where it has paused. If it needs the
 // parts of other ranks, it pauses again, and returns the message for them.
-func (e *Engine) computeInLockstep(
-	ctx context.Context, a *Attempt, params []float32, resume resumeAll,
-) (message []byte, err error) {
+func (e *Engine) computeInLockstep(ctx context.Context, a *Attempt, resume resumeAll) (message []byte, err error) {
 	workers, sizes := e.workers[:e.share.Len()], e.task.exchangesOf(a)
-	if e.paused == nil {
-		for i, w := range workers {
-			w.startPass(a, a.Unit(e.share.Lo+i), params, e.firstOfNextStep(a, i))
-		}
-	}
 	for e.paused = a; ; {
 		if len(workers) > 0 && a.exchanged.large == nil {
 			resume(ctx, workers)
@@ -168,7 +168,7 @@ func (e *Engine) computeInLockstep(
 func exchangeMessage(a *Attempt, workers []*worker) []byte {
 	message := a.exchangeLabel()
 	for _, w := range workers {
-		if w.lockstep.resume == nil {
+		if w.lockstep.done <= len(a.exchanged.sums) {
 			panic("step: a pass has ended before the last exchange that its model has planned")
 		}
 		if r := a.exchanged; r.large != nil {

@@ -39,6 +39,7 @@ type computation struct {
 	attempt     *Attempt
 	params      []float32
 	lo, hi      int64        // this rank's microbatches, as positions in Attempt.Order like all indices in this file
+	workers     int          // that it needs
 	fused       int          // the most units that a worker computes in one pass, so that other workers get their part
 	next        atomic.Int64 // microbatches from here to hi are neither reserved nor computed
 	checks      []int        // spot checks outside these microbatches
@@ -81,11 +82,11 @@ func (p *Pool) ParallelFor(n int, do func(i int)) { p.team.ParallelFor(n, do) }
 // next computation must not start before that.
 func (p *Pool) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int), done func(Contribution, error)) {
 	p.team.Linger(a.Alone) // otherwise the all-reduce needs a CPU, too
-	c, workers := p.begin(ctx, a, r, params, ready)
+	c := p.begin(ctx, a, r, params, ready)
 	p.busy.Store(true)
 	p.started <- func() {
 		began := time.Now()
-		part, err := p.run(c, workers)
+		part, err := p.engine.run(c, p)
 		mayAnchor := !p.engine.task.mayExchange() // see lockstep.go
 		if mayAnchor && a.Alone && p.team.HasSpareCPU() && time.Since(began) >= team.TimeSlice {
 			p.anchor.Hold()
@@ -123,21 +124,20 @@ func (p *Pool) computeAndWait(
 	ctx context.Context, a *Attempt, r shard.Range, params []float32,
 ) (part Contribution, err error) {
 	p.team.Linger(true)
-	c, workers := p.begin(ctx, a, r, params, nil)
+	c := p.begin(ctx, a, r, params, nil)
 	if !HasExchanges(p.engine.task, a) {
-		return p.run(c, workers)
+		return p.engine.run(c, p)
 	}
 	done := make(chan struct{})
 	p.started <- func() { // the caller may be locked to its thread: see lockstep.go
-		part, err = p.run(c, workers)
+		part, err = p.engine.run(c, p)
 		close(done)
 	}
 	<-done
 	return part, err
 }
 
-// run computes a contribution with the given number of workers.
-func (p *Pool) run(c *computation, workers int) (Contribution, error) {
+func (p *Pool) runWorkers(c *computation) (exchange []byte, err error) {
 	if a := c.attempt; HasExchanges(p.engine.task, a) {
 		if a.InGroup {
 			// The runtime may have given a sender to another thread on this CPU. Until that runs, all other ranks wait
@@ -145,27 +145,25 @@ func (p *Pool) run(c *computation, workers int) (Contribution, error) {
 			yieldToSenders()
 			samehost.Yield()
 		}
-		message, err := p.engine.computeInLockstep(c.ctx, a, c.params, p.resumeOnThreads)
-		if message != nil || err != nil {
-			return Contribution{Exchange: message}, err
+		p.engine.startPasses(a, c.params)
+		if exchange, err := p.engine.computeInLockstep(c.ctx, a, p.resumeOnThreads); exchange != nil || err != nil {
+			return exchange, err
 		}
 	}
-	p.team.Tasks(workers, func(i int) { p.work(p.engine.workers[i], c) })
-	if c.err != nil {
-		return Contribution{}, c.err
-	}
-	return p.engine.collect(c.ctx, c.attempt, p.ParallelFor)
+	p.team.Tasks(c.workers, func(i int) { p.work(p.engine.workers[i], c) })
+	return nil, c.err
 }
 
-// begin prepares a computation and returns how many workers it needs. Each has its first
-// microbatch reserved: worker i takes number i, so that it can be loaded before the step begins.
-func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (c *computation, workers int) {
+// begin prepares a computation. Each of its workers has its first microbatch reserved: worker i takes number i, so that
+// it can be loaded before the step begins.
+func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) *computation {
 	p.engine.begin(a, r, ready)
-	c = &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r)}
-	if HasExchanges(p.engine.task, a) { // run computes the share in lockstep, and leaves only the spot checks
+	c := &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r)}
+	if HasExchanges(p.engine.task, a) { // runWorkers computes the share in lockstep, and leaves only the spot checks
 		c.hi, r = c.lo, shard.Range{}
 	}
-	workers = max(1, min(len(p.reserved), r.Len()+len(c.checks)))
+	workers := max(1, min(len(p.reserved), r.Len()+len(c.checks)))
+	c.workers = workers
 	c.fused = min(p.engine.workers[0].fused.microbatches, (r.Len()+workers-1)/workers)
 	for i := range p.reserved {
 		p.reserved[i].Store(none)
@@ -174,7 +172,7 @@ func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []fl
 		}
 	}
 	c.next.Store(c.lo + int64(workers))
-	return c, workers
+	return c
 }
 
 // work is one worker's part of a computation.

@@ -14,6 +14,7 @@ type boundStep struct {
 	steps   []*traced.Step // by microbatch; only those of pooled batches may differ
 	start   traced.Start
 	shared  map[*traced.Step]*traced.Shared // the engine starts them
+	watched [][]float32                     // the vectors of the next WatchSum; set only for a device
 	failure string                          // Meta.Failure
 }
 

@@ -1,10 +1,12 @@
 package step
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/device"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -17,20 +19,37 @@ func (*programTrainer) carriedLen(a *Attempt) int {
 }
 
 // apply runs the update of an attempt's step, and sets vd.Metrics to its logs. A commit cannot fail, so an error
-// becomes a part of the state, and ends the run in the next attempt.
+// becomes a part of the state, and ends the run in the next attempt. A failure of the device ends only
+// this node, since the state is then lost.
 func (p *programTrainer) apply(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
-	if s.updater == nil {
-		s.updater = &traced.Updater{}
+	logs, err := s.updateProgram(a, vd, mean, parallel)
+	if _, isOfDevice := errors.AsType[*device.Failure](err); isOfDevice {
+		s.loss = err
 	}
-	start := a.program.start
-	start.State = s.ofProgram() // the attempt may have been computed on a copy
-	outcome := traced.Outcome{Gradient: mean.Dense, Trailers: vd.trailers, Carried: mean.Carried}
-	logs, err := s.updater.Update(a.program.step, start, outcome, parallel)
 	if err != nil {
 		s.Failure = fmt.Sprintf("step %d: %v", s.Step, err)
 		logs = slices.Repeat([]float64{math.NaN()}, len(p.Scalars))
 	}
 	vd.Metrics = logs
+}
+
+// updateProgram updates the variables where they are: on a device, or in the vectors.
+func (s *State) updateProgram(a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) ([]float64, error) {
+	start := a.program.start
+	start.State = s.ofProgram() // the attempt may have been computed on a copy
+	outcome := traced.Outcome{Gradient: mean.Dense, Trailers: vd.trailers, Carried: mean.Carried}
+	logs, err := s.resident.Update(a.program.step, start, outcome, mean.fetch != nil)
+	if !errors.Is(err, traced.ErrNotHeld) {
+		return logs, err
+	}
+	if mean, err = mean.OnHost(); err != nil {
+		return nil, err
+	}
+	if s.updater == nil {
+		s.updater = &traced.Updater{}
+	}
+	outcome.Carried = mean.Carried
+	return s.updater.Update(a.program.step, start, outcome, parallel)
 }
 
 // update applies a train step. Its logs are already those of the epoch so far.

@@ -14,6 +14,7 @@ import (
 
 // programPasses runs the stages of a traced.Step for each microbatch.
 type programPasses struct {
+	onThreads
 	program  *traced.Program
 	byWorker []programPass // by worker.index
 
@@ -79,11 +80,8 @@ func (p *programPasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g
 	record := a.recordFor(w.checking)
 	w.lockstep.begin(record, step.Exchanges)
 	received := record.received
-	if mb.fed != nil && mb.fed.batch.Tensors != nil {
-		pass.BeginReading(step, mb.index, mb.fed.batch.CopyValues, w.grads)
-	} else {
-		pass.Begin(step, mb.index, w.current.batch.X, w.grads)
-	}
+	pass.Begin(step, mb.index, w.grads)
+	loadPass(&pass.Pass, w)
 	for stage := 0; ; stage++ {
 		r := p.runner(w)
 		err := shared.Prepare(r, stage, received)
@@ -110,6 +108,15 @@ func (p *programPasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g
 	return nil
 }
 
+// loadPass gives a pass the microbatch that a worker has loaded.
+func loadPass(pass *traced.Pass, w *worker) {
+	if fed := w.current.loaded.fed; fed != nil && fed.batch.Tensors != nil {
+		pass.LoadReading(fed.batch.CopyValues)
+	} else {
+		pass.LoadSamples(w.current.batch.X)
+	}
+}
+
 func (p *programPasses) addResults(w *worker) {
 	pass := &p.byWorker[w.index]
 	pass.trailers = appendTrailer(pass.trailers, w.current.loaded.index, pass.trailer)
@@ -119,20 +126,22 @@ func (p *programPasses) hashResults(w *worker, h *sampleHash) {
 	h.sum = kernel.CRC32C(h.sum, p.byWorker[w.index].trailer)
 }
 
-func (p *programPasses) collect(ctx context.Context, w *worker, a *Attempt) ([]byte, []float32, error) {
+func (p *programPasses) collect(ctx context.Context, w *worker, a *Attempt, c *Contribution) (err error) {
 	if !a.program.hasSamples() {
-		return nil, nil, nil
+		return nil
 	}
-	var trailers []byte
+	w.ctx, c.trailers = ctx, p.allTrailers()
+	if c.carried, err = a.program.shared[a.program.step].Carried(p.runner(w), a.exchanged.received); err != nil {
+		return programError(ctx, err)
+	}
+	return nil
+}
+
+func (p *programPasses) allTrailers() (trailers []byte) {
 	for i := range p.byWorker {
 		trailers = append(trailers, p.byWorker[i].trailers...)
 	}
-	w.ctx = ctx
-	carried, err := a.program.shared[a.program.step].Carried(p.runner(w), a.exchanged.received)
-	if err != nil {
-		return nil, nil, programError(ctx, err)
-	}
-	return trailers, carried, nil
+	return trailers
 }
 
 func (p *programPasses) release() (bytes int) {

@@ -186,7 +186,8 @@ func TestEveryMicrobatchIsClaimedOnce(t *testing.T) {
 	defer p.Close()
 	a := NextAttempt(task, task.Start())
 	for _, r := range []shard.Range{{Lo: 0, Hi: 0}, {Lo: 1, Hi: 2}, {Lo: 0, Hi: 3}, {Lo: 0, Hi: 4}, {Lo: 2, Hi: 9}} {
-		j, workers := p.begin(context.Background(), a, r, nil, nil)
+		j := p.begin(context.Background(), a, r, nil, nil)
+		workers := j.workers
 		var got []int64
 		for i := 0; ; i = (i + 1) % workers { // each reserves one more, and idle workers take over reserved ones
 			mb := p.claim(i, j)

@@ -36,6 +36,7 @@ func SetHistory(snap *checkpoint.Snapshot, history []report.Epoch) (err error) {
 }
 
 func snapshot(t *Task, s *State, meta Meta) *checkpoint.Snapshot {
+	s.refresh()
 	b, err := json.Marshal(storedMeta{meta, t.DataUse()})
 	if err != nil {
 		panic(fmt.Sprintf("step: the state cannot be encoded: %v", err))

@@ -97,6 +97,9 @@ func (r *Solo) fit(ctx context.Context, epoch func(EpochState)) (*Fitted, error)
 	}
 	s := r.state
 	last := Snapshot(r.task, s)
+	if err := s.Lost(); err != nil {
+		return nil, err
+	}
 	m := checkpoint.Describe(last)
 	return &Fitted{r.task.WholeParams(s.params), s.History, s.Step, m.ModelDigest(), m.Digest(), last}, nil
 }
@@ -202,6 +205,9 @@ func (r *Solo) Compute(ctx context.Context) (Recomputed, error) {
 		Transition: s.Transition + 1, Kind: a.Kind, Step: s.Step, Microbatches: Microbatches(r.task, a),
 		Samples: r.verdict.Count, Watch: r.Watch(),
 	}
+	if err := s.Lost(); err != nil {
+		return Recomputed{}, err
+	}
 	if a.Kind == Update {
 		got.Steps, got.Virtual = Steps(r.task, a), r.task.Job.HasVirtualWorkers()
 		got.Step += got.Steps
@@ -223,7 +229,8 @@ func StateAfter(ctx context.Context, r *Solo, step uint64) (*checkpoint.Snapshot
 	if r.Step() != step {
 		return nil, fmt.Errorf("the run has no such state after that of step %d", r.Step())
 	}
-	return Snapshot(r.task, r.state), nil
+	snapshot := Snapshot(r.task, r.state)
+	return snapshot, r.state.Lost()
 }
 
 // LogsAfter advances a Solo until it has consumed so many batches of its feed. It returns what the job's batch_logs
@@ -240,6 +247,8 @@ func LogsAfter(ctx context.Context, r *Solo, batches uint64) (logs []report.Numb
 		r.Commit()
 	}
 	switch {
+	case s.Lost() != nil:
+		return nil, s.Lost()
 	case s.Feed.Batches != batches:
 		return nil, fmt.Errorf("the run has no such state change after that of batch %d", s.Feed.Batches)
 	case r.attempt.Kind == Evaluate:
@@ -255,6 +264,9 @@ func LogsAfter(ctx context.Context, r *Solo, batches uint64) (logs []report.Numb
 
 // next makes attempts at the next state change until one succeeds.
 func (r *Solo) next(ctx context.Context) error {
+	if err := r.state.Lost(); err != nil {
+		return err
+	}
 	a := NextAttempt(r.task, r.state)
 	for NeedsBatch(r.task, a) {
 		if err := r.takeBatch(a); err != nil {

@@ -43,15 +43,27 @@ type State struct {
 
 	updater *traced.Updater // the memory of a program's updates; nil before the first
 
+	resident *traced.Resident // that may hold the variables of a program: see mirror.go; nil without a device
+	loss     error            // see Lost
+
 	watchedSlots []int // the slots on which units of work depend, so that each WatchSum covers them
 }
 
 // Params returns the parameters, not a copy: all tensors that training can change. See also [ModelParams].
-func (s *State) Params() []float32 { return s.params }
+func (s *State) Params() []float32 {
+	s.willWrite()
+	return s.params
+}
+
+// PassParams returns the parameters for a computation of an engine. A program ignores them, so they stay on its device.
+func PassParams(s *State) []float32 { return s.params }
 
 // Slots returns the vectors of the optimizer state, not copies. Without sparse tables or a program, each is as
 // long as Params.
-func (s *State) Slots() [][]float32 { return s.slots }
+func (s *State) Slots() [][]float32 {
+	s.willWrite()
+	return s.slots
+}
 
 // Meta is a state without its vectors, as stored in a checkpoint's meta.json.
 type Meta struct {
@@ -174,6 +186,7 @@ func StateFor(t *Task, m Meta) *State {
 // setMeta sets the metadata, and allocates or drops the optional vectors accordingly. The caller then fills them.
 func (s *State) setMeta(m Meta) {
 	s.Meta = m
+	s.willReplace()
 	s.forgetChecksums()
 	s.allocatePeriodStart()
 	if !s.HasBest {
@@ -196,6 +209,7 @@ func CopyState(dst, src *State, parallel ParallelFor) {
 	dst.setMeta(src.Meta.Clone())
 	copyVectors(parallel, Vectors(dst), Vectors(src))
 	copyChecksums(dst, src)
+	dst.loss = src.Lost()
 }
 
 // EpochEnded returns the epoch that the last state change has ended or evaluated, nil if it
@@ -231,8 +245,9 @@ func Progress(t *Task, s *State) (epoch int, steps uint64) {
 }
 
 // Vectors lists the vectors of a state, not copies: parameters, optimizer state, and any best weights or start of a
-// period.
+// period. Only those of a state that has just got its metadata may be written.
 func Vectors(s *State) [][]float32 {
+	s.refresh()
 	all := append(s.learned(), s.periodStart...)
 	if s.best != nil {
 		all = append(all, s.best)

@@ -29,7 +29,12 @@ type Gradient struct {
 	Tables [][]rowsum.Rows // for each sparse table, the rows that are not zero, in one or more parts
 
 	Carried []float32 // what else the update of a program needs, also in an evaluation: see traced.Shared.Carried
+
+	fetch fetcher // if not nil, Dense is undefined and Carried is nil: see OnHost
 }
+
+// A fetcher copies the outcome of an attempt from a device.
+type fetcher func(dense []float32) (carried []float32, err error)
 
 // tables returns the sparse tables of the trained model.
 func (t *Task) tables() []nn.SparseTable {
@@ -161,7 +166,10 @@ type Reduced struct {
 // CompleteReduce returns the outcome of an all-reduce to which this rank has contributed c. In a task with sparse
 // tables, it sums the rows that came with the headers. The result is valid until the next attempt begins.
 func CompleteReduce(t *Task, a *Attempt, c Contribution, headers [][]byte, total uint64, parallel ParallelFor) Reduced {
-	r := Reduced{Headers: headers, Total: total, Mean: Gradient{Dense: c.Mean, Carried: c.carried}}
+	r := Reduced{Headers: headers, Total: total, Mean: Gradient{Dense: c.Mean, Carried: c.carried, fetch: c.fetch}}
+	if c.fetch != nil && a.Kind == Update { // no total has left the device
+		r.Total = c.Grad.Ints()
+	}
 	if len(t.tables()) == 0 {
 		return r
 	}

@@ -55,16 +55,32 @@ type computer interface {
 type passes interface {
 	// begin is called before the first pass of an attempt.
 	begin(a *Attempt)
+	// compute computes a share and its spot checks, from where it has paused. It returns Contribution.Exchange.
+	compute(e *Engine, c *computation, t threads) (exchange []byte, err error)
 	// run computes the microbatch that a worker has loaded. The arguments are those of worker.pass.
 	run(w *worker, params []float32, bands bool, ready func(lo int, g []float32)) error
 	// addResults adds the losses and metrics of a worker's last pass to those of the attempt.
 	addResults(w *worker)
 	// hashResults adds them to a checksum.
 	hashResults(w *worker, h *sampleHash)
-	// collect returns two fields of the Contribution of a rank, which may have had no work. It may compute on the worker.
-	collect(ctx context.Context, w *worker, a *Attempt) (trailers []byte, carried []float32, err error)
+	// collect completes the Contribution of a rank, which may have had no work. It may compute on the worker.
+	collect(ctx context.Context, w *worker, a *Attempt, c *Contribution) error
 	// release drops the memory beyond the workers' own, and returns its bytes. No pass follows.
 	release() int
+}
+
+// threads are those of a Pool, or only the caller's.
+type threads interface {
+	// runWorkers is passes.compute by the workers, each of which runs its own passes.
+	runWorkers(c *computation) (exchange []byte, err error)
+	ParallelFor(n int, do func(i int))
+}
+
+// onThreads provides the method of the passes that run one at a time on each thread.
+type onThreads struct{}
+
+func (onThreads) compute(_ *Engine, c *computation, t threads) ([]byte, error) {
+	return t.runWorkers(c)
 }
 
 // A messenger defines what ranks send in an attempt, besides the sum of its units.

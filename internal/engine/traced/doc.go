@@ -27,4 +27,12 @@
 //	runner.go             the memory in which a thread runs functions
 //	probe.go              a whole step in one call, which a front end compares with its own
 //	microbatch.go         the default size of a microbatch
+//
+// On a device, such as a GPU, a [Resident] takes the place of Shared, Runner and Updater:
+//
+//	resident.go           the state on the device, its mirror and its checksums
+//	resident_memory.go    the buffers, and the compiled graphs
+//	resident_passes.go    all microbatches of a node at once, and their sum
+//	resident_update.go    the next state
+//	graph*.go             the graphs of these
 package traced

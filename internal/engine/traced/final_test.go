@@ -23,7 +23,8 @@ func firstPass(p *Probe, inputs []program.Tensor, ready Ready) (*Pass, []byte, e
 		values, _ := pass.Part(exchange)
 		return values, make([][]byte, s.Microbatches())
 	}
-	pass.BeginWithTensors(s, 0, inputs[len(p.variables):], make([]float32, p.GradientLen()))
+	pass.Begin(s, 0, make([]float32, p.GradientLen()))
+	pass.LoadTensors(inputs[len(p.variables):])
 	for stage := range s.plan.Stages {
 		if err := shared.Prepare(runner, stage, received); err != nil {
 			return nil, nil, err

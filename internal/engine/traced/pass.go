@@ -11,11 +11,11 @@ import (
 
 // A Pass computes one microbatch at a time, in memory that grows as needed. Its zero value is ready to use.
 type Pass struct {
-	step     *Step
-	variant  int
-	gradient []float32
-	slots    []program.Tensor
-	block    []float32
+	step       *Step
+	microbatch divide.Microbatch
+	gradient   []float32
+	slots      []program.Tensor
+	block      []float32
 
 	isFinished []bool   // by slot: see finishSlot
 	finished   []Window // that have not been handed over
@@ -24,44 +24,14 @@ type Pass struct {
 	gathered []byte
 }
 
-// Begin loads a microbatch of a step. samples has the values of each of its samples in turn. The stages of a train step
-// write to gradient, which has the length of the program's windows.
-func (p *Pass) Begin(s *Step, index int, samples, gradient []float32) {
-	microbatch, first := p.begin(s, index, gradient), 0
-	for _, tensor := range p.slots[:s.plan.BatchTensors] {
-		loadColumn(tensor, microbatch.Size, samples[first:], s.program.config.SampleLen)
-		first += tensor.Len() / microbatch.Size
-	}
-}
-
-// BeginWithTensors is like Begin, given the whole batch with the shapes of Step.Batch.
-func (p *Pass) BeginWithTensors(s *Step, index int, batch []program.Tensor, gradient []float32) {
-	p.BeginReading(s, index, func(dst []byte, tensor, offset int) {
-		whole := batch[tensor].Data
-		clear(dst[copy(dst, whole[min(offset, len(whole)):]):])
-	}, gradient)
-}
-
-// BeginReading is like BeginWithTensors, but needs only the microbatch. read fills dst from an offset in the bytes of
-// a tensor, and with zeros after their end.
-func (p *Pass) BeginReading(s *Step, index int, read func(dst []byte, tensor, offset int), gradient []float32) {
-	microbatch := p.begin(s, index, gradient)
-	if s.plan.IsPooled { // the batch is the microbatch
-		microbatch.Offset = 0
-	}
-	for i, part := range p.slots[:s.plan.BatchTensors] {
-		read(part.Data, i, len(part.Data)/microbatch.Size*microbatch.Offset)
-	}
-}
-
-// begin prepares all slots of a microbatch, apart from the values of its samples.
-func (p *Pass) begin(s *Step, index int, gradient []float32) divide.Microbatch {
-	microbatch := s.plan.Microbatches[index]
-	local := &s.local[microbatch.Variant]
-	p.step, p.variant, p.gradient = s, microbatch.Variant, gradient
-	p.block = grow(p.block, local.bytes)
+// Begin prepares all slots of a microbatch, apart from the values of its samples. The stages of a train step write to
+// gradient, which has the length of the program's windows.
+func (p *Pass) Begin(s *Step, index int, gradient []float32) {
+	local := &s.local[s.plan.Microbatches[index].Variant]
+	p.gradient, p.block = gradient, grow(p.block, local.bytes)
 	p.slots = slices.Grow(p.slots[:0], len(local.shapes))[:len(local.shapes)]
 	local.bind(p.slots, p.block)
+	p.setMicrobatch(s, index)
 	p.isFinished = append(p.isFinished[:0], make([]bool, len(p.slots))...)
 	p.finished = p.finished[:0]
 	for i, sum := range s.gradient {
@@ -69,8 +39,40 @@ func (p *Pass) begin(s *Step, index int, gradient []float32) divide.Microbatch {
 			p.slots[sum.Part] = program.Tensor{Shape: local.shapes[sum.Part], Data: p.window(i)}
 		}
 	}
-	putInt32(p.slots[s.plan.BatchTensors], microbatch.Offset)
-	return microbatch
+}
+
+func (p *Pass) setMicrobatch(s *Step, index int) {
+	p.step, p.microbatch = s, s.plan.Microbatches[index]
+	putInt32(p.slots[s.plan.BatchTensors], p.microbatch.Offset)
+}
+
+// LoadSamples loads the microbatch from the values of each of its samples in turn.
+func (p *Pass) LoadSamples(samples []float32) {
+	s, first := p.step, 0
+	for _, tensor := range p.slots[:s.plan.BatchTensors] {
+		loadColumn(tensor, p.microbatch.Size, samples[first:], s.program.config.SampleLen)
+		first += tensor.Len() / p.microbatch.Size
+	}
+}
+
+// LoadTensors is like LoadSamples, given the whole batch with the shapes of Step.Batch.
+func (p *Pass) LoadTensors(batch []program.Tensor) {
+	p.LoadReading(func(dst []byte, tensor, offset int) {
+		whole := batch[tensor].Data
+		clear(dst[copy(dst, whole[min(offset, len(whole)):]):])
+	})
+}
+
+// LoadReading is like LoadTensors, but needs only the microbatch. read fills dst from an offset in the bytes of a
+// tensor, and with zeros after their end.
+func (p *Pass) LoadReading(read func(dst []byte, tensor, offset int)) {
+	first := p.microbatch.Offset
+	if p.step.plan.IsPooled { // the batch is the microbatch
+		first = 0
+	}
+	for i, part := range p.slots[:p.step.plan.BatchTensors] {
+		read(part.Data, i, len(part.Data)/p.microbatch.Size*first)
+	}
 }
 
 // window returns the memory of a window of the gradient.
@@ -95,12 +97,12 @@ func loadColumn(tensor program.Tensor, samples int, matrix []float32, stride int
 // are final earlier go to ready, as in HandOver.
 func (p *Pass) Compute(r *Runner, shared *Shared, stage int, ready Ready) error {
 	s := p.step
-	call := s.plan.Stages[stage].Compute[p.variant]
+	call := s.plan.Stages[stage].Compute[p.microbatch.Variant]
 	r.final = func(output int) {
 		p.finishSlot(call.Results[output].Index)
 		p.HandOver(ready)
 	}
-	err := r.call(s.compute[stage][p.variant], call, shared.slots, p.slots)
+	err := r.call(s.compute[stage][p.microbatch.Variant], call, shared.slots, p.slots)
 	r.final = nil
 	if err == nil && stage == len(s.Exchanges) && s.Kind == program.Train {
 		p.finishGradient()

@@ -75,7 +75,8 @@ func (p *Probe) Run(state State, batch []program.Tensor, team kernel.Team, stop 
 	s, start := p.Main, Start{State: state, KeepsRate: true}
 	runner, shared, passes := &Runner{Team: team, Stop: stop}, s.NewShared(start), make([]Pass, s.Microbatches())
 	for i := range passes {
-		passes[i].BeginWithTensors(s, i, batch, make([]float32, p.GradientLen()))
+		passes[i].Begin(s, i, make([]float32, p.GradientLen()))
+		passes[i].LoadTensors(batch)
 	}
 	received := func(exchange int) (totals []float64, gathered [][]byte) {
 		totals = make([]float64, s.Exchanges[exchange].Values)

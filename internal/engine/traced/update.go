@@ -54,6 +54,9 @@ func (u *Updater) update(s *Step, start Start, o Outcome, parallel ParallelFor) 
 		w := s.program.Windows[i]
 		slots[sum.Whole] = program.Tensor{Shape: s.plan.Shared[sum.Whole], Data: tensors.Bytes(o.Gradient[w.Lo:w.Hi])}
 	}
+	for _, transfer := range transfersOf(s.trailer) {
+		slots[transfer.Whole] = program.NewTensor(s.plan.Shared[transfer.Whole])
+	}
 	s.unpackTrailers(slots, o.Trailers)
 
 	results := make([]program.Tensor, len(s.results.shapes))
@@ -89,7 +92,8 @@ func (u *Updater) runChecked(s *Step, plan *fast.Plan, inputs, results []program
 	return program.Violation(s.assertions, results)
 }
 
-// unpackTrailers sets the shared slots of the trailers. It adds in float64, in the order of the microbatches.
+// unpackTrailers fills the shared slots of the trailers, which are zero. It adds in float64, in the order of the
+// microbatches.
 func (s *Step) unpackTrailers(slots []program.Tensor, trailers [][]byte) {
 	values := 0
 	for _, sum := range s.trailer.Sums {
@@ -101,9 +105,6 @@ func (s *Step) unpackTrailers(slots []program.Tensor, trailers [][]byte) {
 			totals[i] += float64(math.Float32frombits(binary.LittleEndian.Uint32(trailer[4*i:])))
 		}
 		gathered[microbatch] = trailer[4*values:]
-	}
-	for _, transfer := range slices.Concat(s.trailer.Sums, s.trailer.Gathers) {
-		slots[transfer.Whole] = program.NewTensor(s.plan.Shared[transfer.Whole])
 	}
 	unpackSums(slots, s.trailer.Sums, totals)
 	s.unpackGathers(slots, s.trailer.Gathers, gathered)

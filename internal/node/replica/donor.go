@@ -236,6 +236,10 @@ func (n *Node) keepEntry(a *step.Attempt, v *view.View, vd *step.Verdict, reduce
 		n.donor.serving = nil
 		return
 	}
+	var err error
+	if reduced.Mean, err = reduced.Mean.OnHost(); err != nil {
+		return // the commit fails for the same reason, and ends the node
+	}
 	s.deleteServed()
 	var mean []float32
 	if a.Kind == step.Update && !vd.Skip {

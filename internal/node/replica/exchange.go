@@ -51,7 +51,7 @@ func (n *Node) exchanged(now time.Time, messages [][]byte) {
 	before := g.exchanging
 	g.exchanging = exchanging{done: before.done + 1, waited: before.waited + max(now.Sub(before.waitingSince), 0)}
 	g.computing = true
-	n.emit(Compute{g.name, g.attempt, g.ranges[g.rank], n.state.Params(), g.reducing})
+	n.emit(Compute{g.name, g.attempt, g.ranges[g.rank], step.PassParams(n.state), g.reducing})
 }
 
 // computeTime returns how long this rank has computed its share of the running attempt, which is complete.

@@ -16,7 +16,7 @@ import (
 //	the run is finished (end.go) ─────┐
 //	it leaves or stops (leave.go) ────┼─► exitOnceSaved ─► Save ─► tryExit ─► exit
 //	it has an error (fail) ───────────┘                                        ▲
-//	it is expelled, or its disk hangs ─────────────────────────────────────────┘
+//	it is expelled, its disk hangs, or its state is lost ──────────────────────┘
 
 // Abort ends the node with an error.
 func (n *Node) Abort(now time.Time, err error) {
@@ -102,6 +102,16 @@ func (n *Node) exit(e Exit) {
 	}
 	n.cancelRehearsal()
 	n.emit(e)
+}
+
+// exitIfStateIsLost ends a node whose device has failed with the only copy of its state. The event that has revealed
+// that may have used the undefined state, so none of its effects is performed.
+func (n *Node) exitIfStateIsLost() {
+	if n.state == nil || n.hasLostState || n.state.Lost() == nil {
+		return
+	}
+	n.hasLostState, n.over, n.out = true, false, nil
+	n.exit(Exit{Err: n.state.Lost()})
 }
 
 // exitCause returns the cause that is sent to the other members on an exit. A fatal error ends the run on all of them.

@@ -200,7 +200,7 @@ func (n *Node) compute(r shard.Range) {
 		n.startReduce(nil, n.sums)
 	}
 	g.computing = true
-	n.emit(Compute{g.name, a, r, n.state.Params(), g.reducing})
+	n.emit(Compute{g.name, a, r, step.PassParams(n.state), g.reducing})
 }
 
 // assign returns the share of each rank, as a range of an order: see step.Attempt.Order.
@@ -264,6 +264,7 @@ func (n *Node) reduce(now time.Time, c step.Contribution) {
 	g := n.gen
 	c.DataWait, c.Input.Waited = c.DataWait+g.partsWait, c.Input.Waited+g.partsWait
 	g.computed, g.input, g.digests = now, c.Input, c.SpotDigests
+	g.updated = g.updated.Add(min(c.Compiling, g.computeTime()))
 	var flags byte
 	if g.stop || n.leaving {
 		flags |= step.FlagStop

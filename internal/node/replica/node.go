@@ -62,6 +62,8 @@ type Node struct {
 	exiting *Exit     // the process ends with it when the last checkpoint is written and no other node needs this one; nil before
 	over    bool      // the process has ended
 
+	hasLostState bool // see exitIfStateIsLost
+
 	previous *generation // the last one that ended, until the next view is reported
 	phases   Phases
 	changes  memberChanges
@@ -107,6 +109,7 @@ func NewNode(t *step.Task, s *step.State, large bool, cfg view.Config, now time.
 
 // Take returns the effects since the last call, in order.
 func (n *Node) Take() []Effect {
+	n.exitIfStateIsLost()
 	out := n.out
 	n.out = nil
 	return out

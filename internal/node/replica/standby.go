@@ -195,7 +195,7 @@ func (n *Node) computeRehearsal(now time.Time) {
 		return
 	}
 	r.started, n.standby.computing = now, true
-	n.emit(Compute{Attempt: r.attempt, Range: share, Params: r.state.Params()})
+	n.emit(Compute{Attempt: r.attempt, Range: share, Params: step.PassParams(r.state)})
 }
 
 func (n *Node) cancelRehearsal() {
