@@ -30,7 +30,7 @@ RACED ?= $(RACED_CORE) ./internal/tests/chaos ./cmd/dlnode ./cmd/dlnode/internal
 	./internal/draft ./internal/evaluate ./internal/family ./internal/rundir \
 	$(addprefix ./internal/engine/,diagnose inference rowsum step) \
 	$(addprefix ./internal/format/,gguf pieces) \
-	$(addprefix ./internal/launch/,builds dispatch fleet host pipe runner supervise tuner ui) \
+	$(addprefix ./internal/launch/,access builds dispatch fleet host pipe runner supervise tuner ui) \
 	./internal/engine/traced $(addprefix ./internal/net/,bucket gate mutualtls) \
 	$(addprefix ./internal/node/,agent inbox journal rendezvous startup swarm) \
 	$(addprefix ./internal/sys/,card/remote desktop files interrupt notify proc retry spool) \
@@ -39,7 +39,7 @@ RACED ?= $(RACED_CORE) ./internal/tests/chaos ./cmd/dlnode ./cmd/dlnode/internal
 
 # STRESSED also has the packages whose tests have goroutines, processes or sockets.
 STRESSED ?= $(RACED) . ./allreduce/exact ./internal/tests/e2e ./examples ./nn ./internal/observe/metrics ./optim ./internal/tests/sim \
-	$(addprefix ./internal/,compute/kernel engine/locate format/advice launch/access launch/slurm) \
+	$(addprefix ./internal/,compute/kernel engine/locate format/advice launch/slurm) \
 	$(addprefix ./internal/,net/bucket/s3test net/iface net/secret node/inbox node/pull testutil/arch)
 
 # The part of STRESSED in which nodes talk to each other.
@@ -82,7 +82,7 @@ dist: ## build a release in dist/: archives, wheels, Debian packages, an image, 
 	cd packaging && go run . -out ../dist -platforms '$(PLATFORMS)'
 
 .PHONY: packages
-packages: ## build the packages for this machine twice, compare and test them
+packages: bin/.torch/installed ## build the packages for this machine twice, compare and test them
 	cd packaging && go vet . && go test -count=1 -timeout 30m .
 
 PACKAGES ?= ./...

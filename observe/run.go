@@ -124,6 +124,8 @@ type Node struct {
 	Lag    float64            `json:"lag_seconds,omitempty"` // age of the state of a standby node
 	Self   bool               `json:"self,omitempty"`        // the node that serves the page
 
+	Device *report.Device `json:"device,omitempty"` // nil for a job of layers, and if the run is read from files
+
 	Holding *report.Holding `json:"holding,omitempty"` // what the node has, and whether it may be turned off; nil for a single node
 
 	// Incarnation identifies the node's process. It is absent if the run is read from files.

@@ -12,6 +12,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/node/startup"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
@@ -45,7 +46,11 @@ type Config struct {
 	// Run, which does not wait for the last upload.
 	Mirror *mirror.Mirror
 
-	// Threads is the number of compute threads; 0 means one for each physical core.
+	// Device is where a job with a traced step trains: "cpu" (the default), "cuda:N" for one NVIDIA GPU, "cuda" for
+	// all, or "auto" for all or else the CPU. Each further GPU gets a node of its own within the same call of Run.
+	// GPUs need Linux, and the program dlnode-card beside this one or on the PATH.
+	Device string
+	// Threads is the number of compute threads; 0 means one for each physical core, and up to four with a GPU.
 	Threads int
 	// ReserveProc raises GOMAXPROCS to Threads+1 during training, as "dlnode run" does. Without a spare slot, Go's scheduler polls the
 	// network only every 10 ms while all threads compute, which slows a cluster down. GOMAXPROCS applies to the whole process, so use
@@ -120,6 +125,7 @@ func (c Config) node(known *tasks) startup.Config {
 	node := startup.Config{
 		Config: agent.Config{
 			Settings: agent.Settings{
+				Device:       devices.Choice(c.Device),
 				Threads:      c.Threads,
 				ReserveProc:  c.ReserveProc,
 				Zone:         c.Zone,

@@ -38,6 +38,8 @@ type (
 	Status = report.Status
 	// MemberStatus describes one node of the cluster. See [report.MemberStatus].
 	MemberStatus = report.MemberStatus
+	// Device describes the processor on which a node computes. See [report.Device].
+	Device = report.Device
 	// Speedup compares a cluster with its fastest node alone, and names the bottleneck. See [report.Speedup].
 	Speedup = report.Speedup
 	// PhaseMillis breaks the time of a step down by phase. See [report.PhaseMillis].

@@ -42,7 +42,7 @@ func newAuditCommand(m *Main) *cobra.Command {
 	return c
 }
 
-func (r *auditCommand) run(ctx context.Context, args []string) error {
+func (r *auditCommand) run(ctx context.Context, args []string) (err error) {
 	if r.sample < 0 {
 		return usage("--sample: %d is not allowed (want at least 1, or 0 for all steps)", r.sample)
 	}
@@ -53,6 +53,7 @@ func (r *auditCommand) run(ctx context.Context, args []string) error {
 	if err := r.open(ctx); err != nil {
 		return err
 	}
+	defer func() { err = r.close(err) }()
 	steps, err := r.auditableSteps()
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/format/escape"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/job"
 )
@@ -108,5 +109,18 @@ func printSummary(ctx context.Context, m *Main, j *job.Job) error {
 	if least := t.LeastResident(1); least < t.Resident(1, 1)/10*9 {
 		m.stdout.printf("with recomputed activations, if memory is short: %s alone, %s on each of two nodes\n", byteCount(least), byteCount(t.LeastResident(2)))
 	}
-	return dataset.Close(t.Train, t.Test)
+	return errors.Join(printGPUMemory(m, t), dataset.Close(t.Train, t.Test))
+}
+
+// printGPUMemory prints the memory of a node with a GPU, if the job can train on one.
+func printGPUMemory(m *Main, t *step.Task) error {
+	onCard, onHost, err := devices.Estimate(t)
+	if errors.Is(err, step.ErrNoProgram) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	const text = "with a GPU: %s on the GPU; on its host %s alone, up to %s in a cluster; excludes NVIDIA's driver\n"
+	m.stdout.printf(text, byteCount(onCard), byteCount(onHost.Resident(1, 1)), byteCount(onHost.Resident(1, step.ManyNodes)))
+	return nil
 }

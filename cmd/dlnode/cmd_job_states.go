@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/node/outbox"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -19,6 +21,7 @@ import (
 type jobStatesCommand struct {
 	*Main
 	checkpoints string // of the run, with its feed
+	device      devices.Choice
 
 	task *step.Task
 	out  outbox.Offers
@@ -37,7 +40,7 @@ type stateRequest struct {
 
 func newJobStatesCommand(m *Main) *cobra.Command {
 	cmd := &jobStatesCommand{Main: m}
-	return &cobra.Command{
+	c := &cobra.Command{
 		Use:    "states JOB CHECKPOINTS OUTPUT",
 		Short:  "Recompute the states of a run that lines of JSON on standard input ask for",
 		Hidden: true,
@@ -46,9 +49,11 @@ func newJobStatesCommand(m *Main) *cobra.Command {
 			return cmd.serve(ctx, args[0], args[2])
 		}),
 	}
+	addDeviceFlag(c.Flags(), &cmd.device, ownDeviceUsage)
+	return c
 }
 
-func (cmd *jobStatesCommand) serve(ctx context.Context, jobFile, output string) error {
+func (cmd *jobStatesCommand) serve(ctx context.Context, jobFile, output string) (err error) {
 	j, err := loadJob(jobFile)
 	if err != nil {
 		return err
@@ -63,7 +68,11 @@ func (cmd *jobStatesCommand) serve(ctx context.Context, jobFile, output string) 
 		return loadError(ctx, err)
 	}
 	defer prepared.Close()
-	cmd.task = prepared.Task
+	var closeDevice func() error
+	if cmd.task, closeDevice, err = cmd.onDevice(ctx, cmd.device, prepared.Task); err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, closeDevice()) }()
 	if cmd.out.Store, err = checkpoint.Open(checkpoint.OS(), output); err != nil {
 		return err
 	}

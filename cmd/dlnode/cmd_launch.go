@@ -27,6 +27,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/supervise"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
@@ -44,6 +45,9 @@ type launchCommand struct {
 	leaveGrace                            time.Duration
 	pin, tensorboard, noStandby           bool
 	allReduce                             allreduce.Algorithm
+	device                                devices.Choice
+	cards                                 int  // the number that the nodes find; 0 for the CPU
+	fitsCards                             bool // each card gets a node, since --nodes is not given
 	transport                             rpc.Transport
 	data                                  runner.DataSource
 	checkpoints                           remote.Place
@@ -65,6 +69,7 @@ func newLaunchCommand(m *Main) *cobra.Command {
 			if !c.Flags().Changed("http") {
 				cmd.http = loopbackPage()
 			}
+			cmd.fitsCards = !c.Flags().Changed("nodes")
 			cmd.others = givenFlags(c, "nodes", "dir", "checkpoints", "fork")
 			return program.serve(c.Context(), m, func(ctx context.Context, m *Main) error {
 				cmd.Main = m
@@ -77,11 +82,12 @@ func newLaunchCommand(m *Main) *cobra.Command {
 		},
 	}
 	fl := c.Flags()
-	fl.IntVarP(&cmd.nodes, "nodes", "n", 4, "`number` of nodes to start")
+	fl.IntVarP(&cmd.nodes, "nodes", "n", 4, "`number` of nodes to start; with GPUs, the default is one for each")
 	fl.StringVar(&cmd.dir, "dir", "", "run `directory`; if it contains an earlier run, that run is resumed (default runs/JOB-TIME)")
 	fl.IntVar(&cmd.maxRestarts, "max-restarts", 3,
 		"maximum `number` of restarts of a node that dies; the count is reset when the node has run for an hour")
 	fl.IntVar(&cmd.threads, "threads", 0, threadsUsage)
+	addDeviceFlag(fl, &cmd.device, deviceUsage)
 	fl.BoolVar(&cmd.pin, "pin", true, pinUsage)
 	fl.IntVar(&cmd.minNodes, "min-nodes", 0, minNodesUsage)
 	fl.BoolVar(&cmd.noStandby, "no-standby", false, noStandbyUsage)
@@ -106,6 +112,9 @@ const (
 func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	j, err := loadJob(path)
 	if err != nil {
+		return err
+	}
+	if err := cmd.countCards(j); err != nil {
 		return err
 	}
 	if err := cmd.check(j); err != nil {
@@ -170,6 +179,15 @@ func (cmd *launchCommand) run(ctx context.Context, path string) error {
 	return nil
 }
 
+// countCards finds the cards once, so that an error appears once. The nodes say why they use none.
+func (cmd *launchCommand) countCards(j *job.Job) error {
+	found, err := devices.Find(cmd.device, devices.Share{}, j)
+	if cmd.cards = len(found.Cards); cmd.cards > 0 && cmd.fitsCards {
+		cmd.nodes = cmd.cards
+	}
+	return err
+}
+
 // check returns an error if the nodes could never train the job.
 func (cmd *launchCommand) check(j *job.Job) error {
 	need := cmp.Or(max(cmd.minNodes, 0), j.MinNodes)
@@ -186,6 +204,9 @@ func (cmd *launchCommand) check(j *job.Job) error {
 
 // nodeThreads returns the number of compute threads of each node.
 func (cmd *launchCommand) nodeThreads() int {
+	if cmd.cards > 0 {
+		return cmp.Or(cmd.threads, devices.Threads(cores.Among(supervise.Processors()), cmd.nodes))
+	}
 	return cmp.Or(cmd.threads, max(1, cores.Among(supervise.Processors())/cmd.nodes))
 }
 
@@ -287,11 +308,25 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 	return fleet.Config{
 		HTTP: http, Ready: printPage(d, cmd.credentials("")),
 		Program: program, Env: cmd.env, Job: path, JobName: j.Name, Dir: rundir.Dir(cmd.dir),
-		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: cmd.dataArgs, Display: d,
+		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: cmd.nodeArgs, Display: d,
 		Policy: supervise.Policy{
 			MaxRestarts: cmd.maxRestarts, LeaveGrace: cmd.leaveGrace, Permanent: []int{codeUsage, codeData, codeForeign, codeFatal, codeExpelled},
 		},
 	}, nil
+}
+
+// nodeArgs returns the flags that differ between the nodes.
+func (cmd *launchCommand) nodeArgs(node string) []string {
+	args := cmd.dataArgs(node)
+	if !cmd.device.WantsCards() {
+		return args
+	}
+	for i := range cmd.nodes {
+		if node == rundir.NodeName(i+1) { // it takes one card, even if there are more cards than nodes
+			args = append(args, "--device-share", fmt.Sprintf("%d/%d", i, max(cmd.nodes, cmd.cards)))
+		}
+	}
+	return append(args, "--device", string(cmd.device))
 }
 
 // dataArgs returns a node's flags for its data. With --data peers, the first node reads the data and serves it to the
@@ -374,7 +409,7 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 	data.foreign = !p.Accepts(t)
 	data.forked = t.ForkStart() != nil && !data.foreign
 	if cmd.nodes > 0 {
-		if err := t.CheckMemory(cmd.nodeThreads(), cmd.nodes); err != nil {
+		if err := cmd.checkMemory(t); err != nil {
 			return data, err
 		}
 	}
@@ -383,6 +418,16 @@ func (cmd *launchCommand) prepareData(ctx context.Context, j *job.Job) (data pre
 		return data, err
 	}
 	return data, loadError(ctx, p.Keep(ctx))
+}
+
+// checkMemory returns an error if this machine cannot hold the nodes.
+func (cmd *launchCommand) checkMemory(t *step.Task) (err error) {
+	if cmd.cards > 0 {
+		if t, err = step.WithDevice(t, nil); err != nil {
+			return err
+		}
+	}
+	return t.CheckMemory(cmd.nodeThreads(), cmd.nodes)
 }
 
 // rotateLogsIf gives the nodes new logs if a night begins.

@@ -38,7 +38,7 @@ func newReplayCommand(m *Main) *cobra.Command {
 	return c
 }
 
-func (r *replayCommand) run(ctx context.Context, _ []string) error {
+func (r *replayCommand) run(ctx context.Context, _ []string) (err error) {
 	step := r.step
 	switch {
 	case r.checkpoints == "":
@@ -49,6 +49,7 @@ func (r *replayCommand) run(ctx context.Context, _ []string) error {
 	if err := r.open(ctx); err != nil {
 		return err
 	}
+	defer func() { err = r.close(err) }()
 	if steps := r.log.Steps(); !slices.Contains(steps, step) {
 		return exit(codeData, fmt.Errorf("replay: step %d is not in the journals of %s, which cover %s", step, r.log.Dir, stepRange(steps)))
 	}

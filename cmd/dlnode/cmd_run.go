@@ -21,6 +21,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/slurm"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -49,7 +50,7 @@ type nodeFlags struct {
 // These lists name the flags of dlnode run that other commands have.
 var (
 	// trainNodeFlags are those of dlnode train.
-	trainNodeFlags = strings.Fields(`dir threads fork http tensorboard listen expect expect-for wait-for-state
+	trainNodeFlags = strings.Fields(`dir threads device fork http tensorboard listen expect expect-for wait-for-state
 		bind grpc advertise advertise-grpc secret-file shared left-code all-reduce no-standby data-cache`)
 	// dlnode join has all but notForJoin, whose values a joined node takes from the cluster, or doesn't need.
 	notForJoin = strings.Fields("listen join label dir checkpoints expect expect-for fork data after-end")
@@ -95,6 +96,7 @@ func newRunCommand(m *Main) *cobra.Command {
 	c.Flags().StringVar(&cmd.ephemeral, "ephemeral", "", ephemeralUsage)
 	c.Flags().IntVar(&cmd.end.stoppedCode, "stopped-code", codeDone, stoppedCodeUsage)
 	addTransportFlag(c.Flags(), &cmd.node.Transport)
+	addDeviceShareFlag(c.Flags(), &cmd.node.DeviceShare)
 	c.Flags().BoolVar(&cmd.node.NoScores, "no-scores", false, "skip the assessment of the final model")
 	return c
 }
@@ -117,7 +119,8 @@ func (f *nodeFlags) add(c *cobra.Command) {
 	addAllReduceFlag(c, &f.node.AllReduce)
 	fl.StringVar(&f.node.Dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
 	fl.Var((*checkpointPlace)(&f.node.Checkpoints), "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
-	fl.IntVar(&f.node.Threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
+	fl.IntVar(&f.node.Threads, "threads", 0, "`number` of compute threads (default the number of physical cores, and up to 4 with a GPU)")
+	addDeviceFlag(fl, &f.node.Device, deviceUsage)
 	fl.IntVar(&f.node.MinNodes, "min-nodes", 0, minNodesUsage)
 	fl.IntVar(&f.node.Expect, "expect", 0, "`number` of nodes to wait for before the first step")
 	fl.DurationVar(&f.node.ExpectFor, "expect-for", runner.DefaultExpectFor, "timeout of --expect; if set, it also limits how long the first step waits for a response from --join")
@@ -156,6 +159,9 @@ func (f *nodeFlags) resolve(fl *pflag.FlagSet) {
 		f.node.Mode = runner.Supervised
 	} else {
 		f.node.Slurm = slurm.Read(f.getenv)
+	}
+	if t := f.node.Slurm; t.OnHost > 1 && !t.OwnsGPUs {
+		f.node.DeviceShare = devices.Share{Index: t.LocalIndex, Of: t.OnHost}
 	}
 }
 

@@ -117,6 +117,7 @@ func (cmd *statusCommand) findStatus(ctx context.Context, run string) (_ *train.
 	} else if err != nil {
 		return nil, err
 	}
+	node.client.AddDevices(ctx, node.status)
 	node.client.Close()
 	return node.status, nil
 }
@@ -254,6 +255,7 @@ func printStatus(w *printer, s *train.Status, events int, now time.Time) {
 	}
 	w.lines("")
 	printMembers(w, s)
+	printDevices(w, slices.Concat(s.Members, s.Others))
 	printMachines(w, s.Machines)
 	printHoldings(w, s.Holdings)
 	printCosts(w, s)
@@ -299,6 +301,21 @@ func printMembers(w *printer, s *train.Status) {
 		if m.Error != "" {
 			w.printf("%s has failed: %s\n", m.Node, ui.Clean(m.Error))
 		}
+	}
+}
+
+// printDevices prints on what each node computes, if any has a GPU.
+func printDevices(w *printer, nodes []train.MemberStatus) {
+	t, hasGPU := table{{"NODE", "DEVICE", "MEMORY USED", "TOTAL"}}, false
+	for _, m := range nodes {
+		d := cmp.Or(m.Device, &report.Device{Name: "unknown"})
+		isGPU := d.TotalBytes > 0
+		t.add(m.Node, ui.Clean(d.Name), cellIf(isGPU, byteCount(d.UsedBytes)), cellIf(isGPU, byteCount(d.TotalBytes)))
+		hasGPU = hasGPU || isGPU
+	}
+	if hasGPU {
+		w.lines("")
+		w.table(t)
 	}
 }
 

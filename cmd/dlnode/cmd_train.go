@@ -68,6 +68,8 @@ func newTrainCommand(m *Main) *cobra.Command {
 		fl.AddFlag(all.Flags().Lookup(name))
 	}
 	cmd.machines.add(fl)
+	fl.IntVar(&cmd.machines.pods.GPUs, "gpus", 0,
+		"`number` of GPUs (nvidia.com/gpu) of each pod, which needs an image with glibc (default 1 with --device cuda)")
 	cmd.program.add(fl)
 	output := fl.Lookup("output")
 	cmd.init.output, output.DefValue = "", ""
@@ -145,6 +147,9 @@ func (cmd *trainCommand) readFlags(c *cobra.Command, arg string) (err error) {
 		return err
 	}
 	if cmd.elsewhere != nil {
+		if err := cmd.machines.chooseGPUs(c.Flags(), cmd.node.Device); err != nil {
+			return err
+		}
 		// The network flags are meant for the other machines. This one joins no cluster.
 		cmd.elsewhere.Settings = host.SettingsOf(cmd.node)
 		cmd.node.Network, cmd.node.Shared = runner.Network{}, new(false)

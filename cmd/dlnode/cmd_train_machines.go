@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/sys/interrupt"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 )
@@ -77,8 +78,23 @@ func (f *machineFlags) options(fl *pflag.FlagSet) (o *dispatch.Options, err erro
 		field.Check(f.pods.CPUs > 0, "--cpus", f.pods.CPUs, "1 or more"), needsProgram("kubectl", forPods))
 }
 
+// chooseGPUs checks --gpus, and sets its default. Pods that ask for a GPU wait for one, so auto asks for none.
+func (f *machineFlags) chooseGPUs(fl *pflag.FlagSet, device devices.Choice) error {
+	least := 0
+	if device.NeedsCard() && f.pods.Pods > 0 {
+		least = 1
+	}
+	switch {
+	case !fl.Changed("gpus"):
+		f.pods.GPUs = least
+	case f.pods.GPUs > 0 && !device.WantsCards():
+		return usage("--gpus needs --device cuda or auto")
+	}
+	return invalid(field.AtLeast("--gpus", f.pods.GPUs, least))
+}
+
 // podFlags are the flags that need --kubernetes.
-const podFlags = "image cpus storage-class bucket-secret kubernetes-patch print-manifests"
+const podFlags = "image cpus gpus storage-class bucket-secret kubernetes-patch print-manifests"
 
 // localFlags are the flags that apply only to a node on this machine.
 const localFlags = "listen shared expect expect-for advertise advertise-grpc secret-file background data-cache"

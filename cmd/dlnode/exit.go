@@ -18,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/remote"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -58,6 +59,10 @@ func codeOf(err error) int {
 	case is[*memlimit.Error](err): // the job is valid, and may fit on the machine of the next start
 		return codeFailed
 	case retry.IsTransient(err):
+		return codeFailed
+	case devices.IsPermanent(err):
+		return codeUsage
+	case devices.HasFailed(err): // even if it has interrupted the reading of a state
 		return codeFailed
 	case is[*run.ConfigError](err), is[*rundir.InUseError](err), is[remote.DeniedError](err), is[locate.AmbiguousError](err):
 		return codeUsage

@@ -13,14 +13,14 @@ import (
 // usualFlags lists the commands that have too many flags for one list, each with the flags that its help shows first.
 // Every other flag of these commands must be in flagGroups.
 var usualFlags = map[string]string{
-	"train":           "from target output dir threads",
+	"train":           "from target output dir device threads",
 	"init":            "from target output list",
 	"tune":            "from target output dir workers threads",
-	"launch":          "nodes dir threads",
-	"run":             "listen join name dir threads",
-	"join":            "stay resume name dir threads",
-	"service":         "listen join name dir threads",
-	"service join":    "stay resume name dir threads",
+	"launch":          "nodes dir device threads",
+	"run":             "listen join name dir device threads",
+	"join":            "stay resume name dir device threads",
+	"service":         "listen join name dir device threads",
+	"service join":    "stay resume name dir device threads",
 	"eval":            "split on against json threads",
 	"predict":         "output csv json keep top-k threshold threads",
 	"generate":        "chat prompt json threads",

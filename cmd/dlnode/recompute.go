@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/ui"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/node/inbox"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
@@ -31,10 +33,13 @@ type recompute struct {
 	threads                         int
 	json                            bool
 	data                            runner.DataSource
+	device                          devices.Choice
 
 	found *locate.Checkpoints
 	log   *runlog.Log
 	task  *step.Task
+
+	closeDevice func() error // nil until open has succeeded
 }
 
 func (r *recompute) add(c *cobra.Command) {
@@ -42,6 +47,7 @@ func (r *recompute) add(c *cobra.Command) {
 	fl.StringVar(&r.jobFile, "job", "", jobUsage)
 	fl.StringVar(&r.fork, "fork", "", "checkpoint `directory` that the run was started from with --fork")
 	fl.IntVar(&r.threads, "threads", 0, "`number` of compute threads (default the number of physical cores)")
+	addDeviceFlag(fl, &r.device, ownDeviceUsage)
 	fl.BoolVar(&r.json, "json", false, "print a JSON object")
 	addDataFlags(c, &r.data, "")
 }
@@ -91,8 +97,12 @@ func (r *recompute) open(ctx context.Context) error {
 		return exit(codeForeign, fmt.Errorf("the journals in %s belong to the run with fingerprint %.16s, but the checkpoints have fingerprint %x: specify the run directory with --run",
 			r.log.Dir, r.log.Fingerprint, here[:8]))
 	}
-	return nil
+	r.task, r.closeDevice, err = r.onDevice(ctx, r.device, r.task)
+	return err
 }
+
+// close ends what open has begun, and passes on the error of the command.
+func (r *recompute) close(err error) error { return cmp.Or(err, r.closeDevice()) }
 
 // checkLog returns an error if journal lines were changed after they were written: the others may
 // agree, but the run is not verified.

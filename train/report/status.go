@@ -35,11 +35,20 @@ type Status struct {
 
 	AllReduce string `json:"all_reduce,omitempty"` // schedule of the last update, such as ring; absent for one node
 
+	Device *Device `json:"device,omitempty"` // on which the node computes; absent for a job of layers
+
 	PositiveClass string `json:"positive_class,omitempty"` // the class that metrics such as recall describe, as in "fraud (precision, recall)"
 
 	Periods []Period `json:"periods,omitempty"` // the scores of the latest periods, if the job has periods
 
 	Machines []MachineStatus `json:"machines,omitempty"` // all hosts or pods of a run with --hosts or --kubernetes
+}
+
+// Device describes the processor on which a node computes a traced step.
+type Device struct {
+	Name       string `json:"name"`                  // "cpu", or a GPU such as "cuda:0 (NVIDIA H200)"
+	UsedBytes  int64  `json:"used_bytes,omitempty"`  // of the GPU's memory, by this node
+	TotalBytes int64  `json:"total_bytes,omitempty"` // of the GPU's memory; 0 for the CPU
 }
 
 // MachineStatus describes a host or a pod, as the command has just seen it.
@@ -65,6 +74,8 @@ type MemberStatus struct {
 	Incarnation uint64  `json:"incarnation"`               // random number that changes each time the node starts
 	Lag         float64 `json:"lag_seconds,omitempty"`     // on standby: age of its state, which is the training time lost if all members fail
 	MaxLag      float64 `json:"max_lag_seconds,omitempty"` // on standby: the lag at which it expects a newer state
+
+	Device *Device `json:"device,omitempty"` // as in Status; only "dlnode status" sets it, if the node answers
 
 	Error string `json:"error,omitempty"` // with which a lost node has exited; a long one lacks its start
 }

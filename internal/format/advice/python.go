@@ -143,7 +143,7 @@ func (p Python) cannotFollow(clause string) bool {
 // hasArgument reports whether fit has an argument with the name of a flag.
 func (p Python) hasArgument(name string) bool {
 	switch name {
-	case "dir", "hosts", "image", "kubernetes", "nodes":
+	case "device", "dir", "hosts", "image", "kubernetes", "nodes":
 		return true
 	case "link", "machines":
 		return p.Keras

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/sys/proc"
 )
 
@@ -21,9 +22,19 @@ type Kubernetes struct {
 	CPUs  int    `json:"CPUs"`  // of each pod
 	Patch string `json:"Patch"` // a file with a patch for the StatefulSet, or ""
 
+	GPUs int `json:"GPUs,omitempty"` // of each pod
+
 	StorageClass string `json:"StorageClass,omitempty"` // "" for the default of the cluster
 	BucketSecret string `json:"BucketSecret,omitempty"` // a Secret whose keys become variables of the pods, or ""
 	PatchSum     string `json:"PatchSum,omitempty"`     // identifies the content of Patch; set by the client
+}
+
+// threads returns the default number of compute threads of each node.
+func (k Kubernetes) threads() int {
+	if k.GPUs > 0 {
+		return devices.Threads(k.CPUs, k.GPUs)
+	}
+	return k.CPUs
 }
 
 // Pods locates the pods of a run.

@@ -190,9 +190,17 @@ func (l *local) prepare() (uint64, error) {
 	return max(l.version, fetched.Version), err
 }
 
+// driverCache is the default limit of the kernels that NVIDIA's driver keeps, in bytes.
+const driverCache = 1 << 30
+
 func (l *local) needs(k Kubernetes) (memory, storage int64) {
 	present := (k.Pods + 1) / 2 // half of the pods may be away, or slow
-	return memoryOf(l.task, k.CPUs, max(1, present)), storageOf(l.task, present)
+	storage = storageOf(l.task, present)
+	if onCard, err := step.WithDevice(l.task, nil); err == nil && k.GPUs > 0 { // a job of layers stays on the CPU
+		const driver = 1 << 30 // bytes of the process of a card, while it compiles
+		return int64(k.GPUs) * (memoryOf(onCard, k.threads(), max(1, present)) + driver), storage + driverCache
+	}
+	return memoryOf(l.task, k.CPUs, max(1, present)), storage
 }
 
 // fingerprint is the same for all nights of a job, so that they share the objects that a user has applied.

@@ -30,6 +30,9 @@ import (
 // Manifests returns the Kubernetes objects for a run. If the user applies them, [Train] uses them instead of
 // creating its own.
 func Manifests(ctx context.Context, node runner.Request, k Kubernetes) ([]byte, error) {
+	if err := node.Device.CheckJob(node.Job); err != nil {
+		return nil, err
+	}
 	l, err := openLocal(ctx, node, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
@@ -115,17 +118,21 @@ func (k overlay) kustomization() ([]byte, error) {
 		volume["storageClassName"] = k.StorageClass
 	}
 	claim := object{"metadata": object{"name": volumeName, "annotations": k.annotations}, "spec": volume}
+	limits := object{"memory": memory}
+	if k.GPUs > 0 {
+		limits["nvidia.com/gpu"] = strconv.Itoa(k.GPUs)
+	}
 	add("StatefulSet", []object{
 		set("/spec/replicas", k.Pods),
 		set(container+"/image", k.Image),
-		set(container+"/resources", object{"requests": object{"cpu": strconv.Itoa(k.CPUs), "memory": memory}, "limits": object{"memory": memory}}),
+		set(container+"/resources", object{"requests": object{"cpu": strconv.Itoa(k.CPUs), "memory": memory}, "limits": limits}),
 		set("/spec/volumeClaimTemplates/0", claim),
 	})
 	if k.BucketSecret != "" {
 		variables := []object{{"secretRef": object{"name": k.BucketSecret}}}
 		add("StatefulSet", []object{{"op": "add", "path": container + "/envFrom", "value": variables}})
 	}
-	if k.allPorts {
+	if k.allPorts || k.GPUs > 1 { // each further GPU has a node with its own ports
 		add(networkPolicy, []object{{"op": "remove", "path": "/spec/ingress/0/ports"}})
 	}
 	for _, kind := range k.omitted {

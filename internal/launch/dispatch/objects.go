@@ -226,7 +226,7 @@ func (c *client) providePods(ctx context.Context, k Kubernetes) (err error) {
 		c.log.Warn("the pods have an earlier release, which ignores a change of --threads; to change it, first stop the run")
 	}
 	c.settings.Bind, c.settings.GRPC = ":"+access.GossipPort, ":"+access.GRPCPort
-	c.settings.Threads = cmp.Or(c.settings.Threads, k.CPUs)
+	c.settings.Threads = cmp.Or(c.settings.Threads, k.threads())
 	switch {
 	case set == nil || p.Applying:
 		err = c.createObjects(ctx, k)
@@ -252,6 +252,8 @@ func (c *client) unchangeable(k Kubernetes) string {
 		return "--image"
 	case made.CPUs != k.CPUs:
 		return "--cpus"
+	case made.GPUs != k.GPUs:
+		return "--gpus"
 	case made.StorageClass != k.StorageClass:
 		return "--storage-class"
 	case made.BucketSecret != k.BucketSecret:

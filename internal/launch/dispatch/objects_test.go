@@ -113,6 +113,17 @@ func TestThePodsGetTheVariablesOfTheBucketSecret(t *testing.T) {
 	}
 }
 
+func TestPodsAskForGPUsAndSeveralOpenAllPorts(t *testing.T) {
+	for gpus := range 3 {
+		text, err := overlay{Kubernetes: Kubernetes{GPUs: gpus}, plan: plan{source: smallSource{}}}.kustomization()
+		got := strings.ReplaceAll(string(text), `\`, "")
+		asks := strings.Contains(got, fmt.Sprintf(`"nvidia.com/gpu":"%d"`, gpus))
+		if opens := strings.Contains(got, "/spec/ingress/0/ports"); err != nil || asks != (gpus > 0) || opens != (gpus > 1) {
+			t.Errorf("%d GPUs: got %s: %v", gpus, got, err)
+		}
+	}
+}
+
 func TestAPatchOfTheClaimKeepsItsOtherFields(t *testing.T) {
 	patch := writeFile(t, "spec: {volumeClaimTemplates: [{metadata: {name: data}, spec: {storageClassName: fast}}]}")
 	text, err := overlay{Kubernetes: Kubernetes{Patch: patch}, plan: plan{source: smallSource{}}}.kustomization()

@@ -28,6 +28,9 @@ func (*FinishedError) Error() string { return "the run has already finished" }
 // it is like runner.Run.
 func Train(ctx context.Context, node runner.Request, o Options, r runner.Reporter) (result runner.Result, err error) {
 	defer r.Close() // finish reports its error
+	if err := node.Device.CheckJob(node.Job); err != nil {
+		return result, err
+	}
 	began, dir := time.Now(), rundir.Dir(node.Dir)
 	lock, err := rundir.Acquire(node.Dir, "dlnode train")
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/internal/sys/notify"
 	"github.com/dlnode/dlnode/internal/sys/repeat"
@@ -99,9 +100,9 @@ func (k *keeper) carryOut(ctx context.Context) error {
 		default:
 			k.Config.Log.Warn("cannot listen on a socket, so the node cannot be stopped on a full disk", "error", err)
 		}
-		k.runNode(ctx, o, last)
+		err := k.runNode(ctx, o, last)
 		k.linger(ctx)
-		return nil
+		return err
 	})
 }
 
@@ -141,8 +142,9 @@ func (k *keeper) whilePending(ctx context.Context, do func(o *Orders, last State
 	return do(o, last)
 }
 
-// runNode does the work of the orders, and enters its end into the state.
-func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
+// runNode does the work of the orders, and enters its end into the state. It returns the failure of a card that
+// deserves another try. The process then exits, so that its supervisor restarts the node, and limits the restarts.
+func (k *keeper) runNode(ctx context.Context, o *Orders, last State) (cardFailure error) {
 	var following sync.WaitGroup
 	training, leave := context.WithCancel(ctx)
 	working, done := context.WithCancel(context.Background())
@@ -156,6 +158,10 @@ func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
 	leave()
 	done()
 	following.Wait()
+	if phase == Failed && devices.HasFailed(err) && !devices.IsPermanent(err) {
+		k.warn(err.Error())
+		phase, err, cardFailure = "", nil, err
+	}
 	if phase == "" && k.orders.Load().Stop {
 		phase = Stopped
 	}
@@ -167,6 +173,7 @@ func (k *keeper) runNode(ctx context.Context, o *Orders, last State) {
 			k.Config.Log.Error(s.Error)
 		}
 	})
+	return cardFailure
 }
 
 // linger returns once the disk has all that the ended node has left, or nobody needs that any more.

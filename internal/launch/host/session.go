@@ -362,7 +362,11 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 			return nil, err
 		}
 		defer client.Close()
-		return client.NodeStatus(ctx, state.Ready.GRPC)
+		status, err := client.NodeStatus(ctx, state.Ready.GRPC)
+		if err == nil {
+			client.AddDevices(ctx, status)
+		}
+		return status, err
 	}
 	if state.Phase == Failed {
 		return nil, errors.New(state.Error)

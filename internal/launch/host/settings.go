@@ -5,6 +5,7 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/internal/launch/runner"
+	"github.com/dlnode/dlnode/internal/node/devices"
 )
 
 // Settings are the flags of dlnode train that apply to each node. A change restarts the node.
@@ -17,6 +18,8 @@ type Settings struct {
 	NoStandby    bool          `json:"NoStandby,omitempty"`
 	NoScores     bool          `json:"NoScores,omitempty"`
 	Workers      int           `json:"Workers,omitempty"` // of a search
+
+	Device devices.Choice `json:"Device,omitempty"`
 
 	AllReduce allreduce.Algorithm `json:"AllReduce,omitempty"` // by its number, which frames have too
 
@@ -32,6 +35,7 @@ func SettingsOf(o runner.Options) Settings {
 		Bind:         o.Bind,
 		GRPC:         o.GRPC,
 		Threads:      o.Threads,
+		Device:       o.Device,
 		WaitForState: o.WaitForState,
 		TensorBoard:  o.TensorBoard,
 		NoStandby:    o.NoStandby,
@@ -45,6 +49,7 @@ func (s Settings) applyTo(o runner.Options) runner.Options {
 	o.Bind = s.Bind
 	o.GRPC = s.GRPC
 	o.Threads = s.Threads
+	o.Device = s.Device
 	o.WaitForState = s.WaitForState
 	o.TensorBoard = s.TensorBoard
 	o.NoStandby = s.NoStandby

@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/agent"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/cores"
@@ -30,6 +31,9 @@ const warmUp = 5 * time.Second
 // machines can join, and its estimated time after the first steps. Call it after all other observers are added.
 func (n *node) narrate(ctx context.Context) {
 	a := &narrator{node: n, threads: cmp.Or(n.Threads, cores.Threads())}
+	if n.Device.NeedsCard() {
+		a.threads = cmp.Or(n.Threads, devices.Threads(cores.Threads(), 1))
+	}
 	n.cfg.Built = func(t *step.Task) {
 		a.built = t
 		a.logMemory(t)
@@ -58,6 +62,13 @@ type narrator struct {
 // logMemory logs the peak of the whole command: that of decoding the data, which is over, of training, or of assessing the final model.
 func (a *narrator) logMemory(t *step.Task) {
 	data := agent.DataBytes(t)
+	if a.Device.NeedsCard() {
+		onCard, err := step.WithDevice(t, nil)
+		if err != nil {
+			return // the node fails with it
+		}
+		t = onCard
+	}
 	var copies, predictor int64 // for the observers of epochs; the predictor can do with less
 	if slices.ContainsFunc(a.watch.Observers, func(o train.Observer) bool { return o.Epoch != nil }) {
 		gradients := slices.ContainsFunc(a.watch.Observers, func(o train.Observer) bool { return o.Gradients })
@@ -73,6 +84,9 @@ func (a *narrator) logMemory(t *step.Task) {
 		return peakGigabytes(max(memlimit.Peak(), wanted), data+copies+plan.Resident(nodes), memlimit.Attainable())
 	}
 	text := fmt.Sprintf("estimated memory: up to %.1f GB, with %s", gigabytes(1), ui.Plural(a.threads, "thread"))
+	if a.Device.NeedsCard() {
+		text += ", for each GPU and excluding its own memory"
+	}
 	if a.Listen {
 		text += fmt.Sprintf("; up to %.1f GB in a cluster", gigabytes(step.ManyNodes))
 	}

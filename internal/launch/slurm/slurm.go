@@ -19,6 +19,9 @@ type Task struct {
 	OnHost     int    // tasks of the step on this host, at least 1
 	CPUs       int    // 0 if unknown
 	Memory     int64  // bytes; 0 if unknown
+
+	LocalIndex int  // among the tasks on this host, from 0
+	OwnsGPUs   bool // Slurm shows it only its own GPUs
 }
 
 // Read returns the Task of an environment.
@@ -44,8 +47,18 @@ func read(getenv func(string) string, pid int, hasTerminal func() bool) Task {
 	if t.Tasks > 0 {
 		t.CPUs = cmp.Or(number("CPUS_PER_TASK"), t.CPUs)
 	}
+	t.LocalIndex, t.OwnsGPUs = number("LOCALID")%t.OnHost, bindsGPUs(getenv)
 	t.Memory = int64(cmp.Or(number("MEM_PER_NODE")/t.OnHost, number("MEM_PER_CPU")*t.CPUs)) << 20
 	return t
+}
+
+// bindsGPUs reports whether Slurm shows each task only its own GPUs.
+func bindsGPUs(getenv func(string) string) bool {
+	binding := getenv("SLURM_GPU_BIND") + getenv("SLURM_TRES_BIND")
+	if binding != "" {
+		return !strings.HasSuffix(binding, "none")
+	}
+	return getenv("SLURM_GPUS_PER_TASK") != ""
 }
 
 // countAt returns element i of a list such as "2(x3),1", which stands for 2,2,2,1. It returns 0 if there is none.

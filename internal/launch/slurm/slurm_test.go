@@ -21,6 +21,18 @@ func TestATaskGetsItsShareOfTheHost(t *testing.T) {
 	}
 }
 
+func TestATaskKnowsWhetherItsGPUsAreItsOwn(t *testing.T) {
+	for variables, want := range map[string]bool{
+		"GPUS_ON_NODE=4": false, "GPUS_PER_TASK=2": true, "GPU_BIND=single:1": true,
+		"TRES_BIND=gres/gpu:per_task:1": true, "GPUS_PER_TASK=2 TRES_BIND=gres/gpu:none": false,
+	} {
+		got := Read(environment("JOB_ID=1 STEP_TASKS_PER_NODE=2 LOCALID=1 " + variables))
+		if got.OwnsGPUs != want || got.LocalIndex != 1 {
+			t.Errorf("%s: got %+v", variables, got)
+		}
+	}
+}
+
 func TestAnInteractiveShellGetsTheWholeHost(t *testing.T) {
 	const taskPID = 100
 	env := environment("JOB_ID=1 STEP_NUM_TASKS=4 STEP_TASKS_PER_NODE=4 CPUS_ON_NODE=8 CPUS_PER_TASK=2 MEM_PER_CPU=1024 PTY_PORT=4000 TASK_PID=100")

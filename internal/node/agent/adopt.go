@@ -43,7 +43,8 @@ func (a *agent) planRestart(ctx context.Context, ended error) error {
 		return true
 	}
 	a.renames = a.cfg.BaseName != "" && errors.As(ended, new(*NameTakenError))
-	a.startsAgain = a.renames || errors.Is(ended, errAdoptedRunGone) || a.restarts.After(ended, take)
+	a.startsAgain = a.survivesCard(ended) || a.renames || errors.Is(ended, errAdoptedRunGone) ||
+		a.restarts.After(ended, take)
 	if a.startsAgain {
 		return ended
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -15,8 +16,10 @@ import (
 	"github.com/dlnode/dlnode/allreduce/rpc"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/cluster"
+	"github.com/dlnode/dlnode/internal/compute/device"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/net/view"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/node/inbox"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/node/replica"
@@ -31,13 +34,16 @@ import (
 //
 // Run restarts the node with a new incarnation if it adopts another run, if that run is gone before the node has its
 // data, if its default name is taken, if it is behind its feed, or if it is expelled for incorrect results.
-// replica.Restarts has the limits.
+// replica.Restarts has the limits. It also restarts if one of several cards fails: see cards.
 func Run(ctx context.Context, cfg Config) (report.Result, error) {
 	if err := step.CheckArithmetic(); err != nil {
 		return report.Result{}, err
 	}
 	checked, err := cfg.withDefaults()
 	if err != nil {
+		return report.Result{}, err
+	}
+	if cfg.cards, err = findCards(cfg); err != nil {
 		return report.Result{}, err
 	}
 	if cfg.ReserveProc && checked.Threads >= runtime.GOMAXPROCS(0) {
@@ -95,7 +101,7 @@ func (cfg *Config) carryOver(a *agent, ended error, seeds []string) {
 		cfg.Gossip.Join = slices.Concat(seeds, a.lastPeers)
 	}
 	if a.usesFallback { // the others depend on this node's data
-		cfg.Task, cfg.FromPeers = a.task, nil
+		cfg.Task, cfg.FromPeers = cmp.Or(a.hostTask, a.task), nil
 	}
 	yields := errors.As(ended, new(*replica.AdoptError)) // even if the copy has failed, the others leave that run too
 	if yields || errors.Is(ended, errAdoptedRunGone) {
@@ -134,6 +140,13 @@ type agent struct {
 	donor       replica.DonorLimits // see checkMemory
 	lacksCopies bool                // it has no memory for the copies of a large state that standby needs
 	heldUnits   int                 // that it has memory for: see step.Task.Room
+
+	// For a node with a card.
+	card       devices.Card
+	device     device.Device // nil for the CPU
+	hostTask   *step.Task    // task without the device, which ends with this incarnation; nil until load has set it
+	localNodes int           // this one and its siblings
+	siblings   *siblings     // nil until they are started
 
 	// For a task with remote shards.
 	lenders     atomic.Pointer[[]replica.Lender] // of the last computation
@@ -209,7 +222,7 @@ func newAgent(cfg Config, restarts replica.Restarts) (*agent, error) {
 	log := cfg.Log.With("node", cfg.Gossip.Name)
 	a := &agent{
 		cfg: cfg, log: log, task: cfg.Task, started: time.Now(), queue: newQueue(), base: &base{},
-		returns: restarts.Returns, restarts: restarts,
+		returns: restarts.Returns, restarts: restarts, localNodes: 1,
 		report: &reporter{node: cfg.Gossip.Name, log: log, journal: j, parent: newLineSender(cfg.Line), epochs: map[int]bool{}},
 	}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
@@ -227,6 +240,7 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 			a.cfg.Unjournaled(a.report.journal.Unwritten())
 		}
 	}()
+	defer a.closeCard()
 	defer func() { a.epochs.close() }() // start sets it
 	training, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
@@ -236,6 +250,10 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 			return a.endWithoutData(ctx, err)
 		}
 	}
+	if err := a.openCard(ctx); err != nil {
+		a.stop()
+		return report.Result{}, err
+	}
 	loaded := a.remindOf(func() string { return "the checkpoints in " + a.cfg.Checkpoints + " to be read" })
 	state, err := a.load(ctx)
 	loaded()
@@ -244,6 +262,7 @@ func (a *agent) run(ctx context.Context) (report.Result, error) {
 	}
 	if err != nil {
 		a.stop()
+		a.startsAgain = a.survivesCard(err)
 		return report.Result{}, err
 	}
 	defer a.cfg.Health.gone()
@@ -284,6 +303,7 @@ func (a *agent) loop(ctx, parent context.Context) {
 		case now := <-tick.C:
 			a.turn.Lock()
 			a.tick(now)
+			a.startSiblings(parent)
 			if a.endReported || a.hashing && a.host.Node().Ended() {
 				a.startAssessment(ctx)
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/engine/fault"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/node/devices"
 	"github.com/dlnode/dlnode/internal/run"
 	"github.com/dlnode/dlnode/internal/sys/cores"
 	"github.com/dlnode/dlnode/internal/testutil/brake"
@@ -33,6 +34,9 @@ type Settings struct {
 	Threads     int    // the number of compute threads
 	ReserveProc bool   // GOMAXPROCS is raised above Threads, so that the network is polled while all threads compute
 	Zone        string // the rack or region; nodes of one zone are neighbors in the all-reduce
+
+	Device      devices.Choice // with several cards, each gets a node: see siblings
+	DeviceShare devices.Share  // of a process that shares its machine
 
 	AllReduce allreduce.Algorithm // the schedule that this node asks for: see allreduce.GroupConfig.Preferred
 	Transport rpc.Transport       // the fastest that is allowed to the nodes of this machine
@@ -114,6 +118,8 @@ type Config struct {
 
 	fork       *Adopted    // set if this node has adopted an initial state
 	port       *chosenPort // shared by the restarts of a node
+	cards      *cards      // likewise
+	firstNode  *Config     // of the process; nil unless this node is a sibling
 	wasFounder bool        // Gossip.Join has only the peers of an earlier incarnation, which was a founder
 
 	// Only the tests of this package set these fields.

@@ -20,7 +20,7 @@ import (
 
 // firstDataCopy returns how much of the data the node has when it starts.
 func (a *agent) firstDataCopy() view.DataCopy {
-	switch from := a.cfg.FromPeers; {
+	switch from := a.cfg.source().FromPeers; {
 	case from == nil || from.OwnData:
 		return view.OwnData
 	case a.cfg.Joined != nil && a.copiesAllData():

@@ -64,7 +64,7 @@ func (a *agent) offerIdleCores() {
 		return
 	}
 	a.beginScoring()
-	a.cfg.Hashing(a.task, step.Snapshot(a.task, a.host.Node().State()))
+	a.cfg.Hashing(a.hostTask, step.Snapshot(a.task, a.host.Node().State()))
 }
 
 // digests returns the SHA-256 of the model and of the whole state, in hex. Both are empty if they would take long to compute.

@@ -22,7 +22,8 @@ func (a *agent) openFeed() replica.Feeder {
 	if !a.task.HasFeed() {
 		return nil
 	}
-	cfg := inbox.Config{Checkpoints: a.cfg.Checkpoints, IsGuest: a.cfg.Joined != nil, Peers: a.feedSources, Log: a.log}
+	isGuest := a.cfg.source().Joined != nil
+	cfg := inbox.Config{Checkpoints: a.cfg.Checkpoints, IsGuest: isGuest, Peers: a.feedSources, Log: a.log}
 	a.inbox = inbox.New(cfg, a.task.FeedLayout())
 	a.calls.Go(func() { a.inbox.Run(a.ctx) })
 	return feeder{a}

@@ -96,15 +96,19 @@ type Joined struct {
 
 // expectation returns Expect and ExpectFor, which a joined node takes from its invitation unless it has its own limit, as after a restart.
 func (a *agent) expectation() (nodes int, limit time.Duration) {
-	if j := a.cfg.Joined; j != nil && a.cfg.ExpectFor == 0 {
-		return j.Expect, j.ExpectFor
+	local := 0
+	if a.localNodes > 1 {
+		local = a.localNodes
 	}
-	return a.cfg.Expect, a.cfg.ExpectFor
+	if j := a.cfg.Joined; j != nil && a.cfg.ExpectFor == 0 {
+		return max(j.Expect, local), j.ExpectFor
+	}
+	return max(a.cfg.Expect, local), a.cfg.ExpectFor
 }
 
 // expectedNodes returns cluster.Config.Nodes. A joined node has no --expect, and takes the number from its invitation.
 func (a *agent) expectedNodes() int {
-	nodes := max(a.cfg.Expect, a.cfg.MinNodes)
+	nodes := max(a.cfg.Expect, a.cfg.MinNodes, a.localNodes)
 	if j := a.cfg.Joined; j != nil {
 		nodes = max(nodes, j.Nodes)
 	}

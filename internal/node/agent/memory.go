@@ -41,19 +41,26 @@ func DataBytes(t *step.Task) int64 {
 // checkMemory returns a *memlimit.Error if this node and its dataset can't fit into memory.
 // What is left goes to log entries for learners, and to the copies of a large state that standby needs.
 func (a *agent) checkMemory() error {
-	data := DataBytes(a.task)
+	t, err := a.onCard(a.task)
+	if err != nil {
+		return err
+	}
+	var data int64
+	if a.cfg.firstNode == nil { // the heap of a sibling has the states of other nodes
+		data = DataBytes(t)
+	}
 	if a.cfg.Epoch != nil {
-		data += a.task.EpochCopyBytes(!a.cfg.WithoutGradient)
+		data += t.EpochCopyBytes(!a.cfg.WithoutGradient)
 	}
 	world := a.plannedWorld()
-	used, copies := data+a.task.Resident(a.cfg.Threads, max(world, 2)), 3*a.task.StateBytes()
+	used, copies := data+int64(a.localNodes)*t.Resident(a.cfg.Threads, max(world, 2)), 3*t.StateBytes()
 	if left := memlimit.Bytes() - used; left < max(64<<20, copies) {
 		a.donor.EntryBytes = int(max(left, 1))
 	}
 	// Nodes that share a machine each have a part of its memory as their soft limit.
-	a.lacksCopies = a.task.StateBytes() > step.LargeState && memlimit.Soft()-used < copies
-	a.heldUnits = a.task.Room(a.cfg.Threads, world, data)
-	return a.task.CheckNodes(a.cfg.Threads, 1, world, data)
+	a.lacksCopies = t.StateBytes() > step.LargeState && memlimit.Soft()-used < copies
+	a.heldUnits = t.Room(a.cfg.Threads, world, data)
+	return t.CheckNodes(a.cfg.Threads, a.localNodes, world, data)
 }
 
 // logMemory says what the node does to stay within its memory.

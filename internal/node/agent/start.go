@@ -41,6 +41,10 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 	if err := a.resumeNumerics(ctx); err != nil {
 		return nil, err
 	}
+	a.hostTask = a.task
+	if a.task, err = a.onCard(a.hostTask); err != nil {
+		return nil, err
+	}
 	if err := a.beginNight(); err != nil {
 		return nil, err
 	}
@@ -65,7 +69,7 @@ func (a *agent) load(ctx context.Context) (*step.State, error) {
 		return nil, err
 	}
 	if a.cfg.Accepted != nil {
-		a.cfg.Accepted(ctx, a.task)
+		a.cfg.Accepted(ctx, a.hostTask)
 	}
 	if a.task.HeldBytes() > step.LargeState { // only the first checkpoint needs to wait for a large base
 		saver.prepare = a.keepStart
@@ -147,7 +151,9 @@ func (a *agent) start(s *step.State) error {
 	}
 	if a.task.MayWaitForData() {
 		a.peers.restrict(a.task.Trajectory)
-		a.task.Supply.Cache.BorrowFrom(a.peers.lendRows)
+		if a.cfg.firstNode == nil { // siblings share its cache
+			a.task.Supply.Cache.BorrowFrom(a.peers.lendRows)
+		}
 	}
 	if a.task.Supply.Groups > 0 {
 		a.epochEnded = make(chan struct{}, 1)
@@ -197,6 +203,7 @@ func (a *agent) start(s *step.State) error {
 	})
 	a.report.periods(time.Now(), s.Periods)
 	a.sendReady()
+	a.nameCard()
 	return nil
 }
 

@@ -45,7 +45,7 @@ func (a *agent) updateStatus(now time.Time) {
 		CPUSeconds: cores.CPUTime().Seconds(), Allocated: allocatedObjects(), Goroutines: runtime.NumGoroutine(),
 		Events: slices.Clip(events), Since: a.started, History: slices.Clone(s.History), Scalars: a.task.Scalars(),
 		Checkpoint: a.saver.newest, SavedAt: a.saver.saved, ClassNames: a.task.ClassNames(), PositiveClass: a.task.PositiveText(),
-		Periods: slices.Clip(s.Periods),
+		Periods: slices.Clip(s.Periods), Device: a.deviceStatus(),
 	}
 	if n := a.host.Node(); n.Ended() && !n.Saving() {
 		status.Model, _ = a.digests()

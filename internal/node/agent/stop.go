@@ -53,6 +53,7 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 	a.epochs.catchUp(step.CompleteEpochs(a.host.Node().State()))
 	a.epochs.settle(backfillTimeout) // Config.Epoch may ask other nodes
 	a.stop()
+	a.stopSiblings()
 	if r.Finished && exit.Err == nil {
 		a.beginScoring()
 		a.serveScorers()
@@ -80,6 +81,9 @@ func (a *agent) end(ctx context.Context) (report.Result, error) {
 // reportExpelled reports why this node was expelled. Final in the result is set if the node will not rejoin.
 func (a *agent) reportExpelled(err *replica.ExpelledError) error {
 	e := *err
+	if a.device != nil {
+		e.Evidence += "; it has computed on " + a.device.Name()
+	}
 	e.Final = !replica.Returns(err, a.returns)
 	text := e.Error()
 	if !e.Final {

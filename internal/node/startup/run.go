@@ -85,6 +85,9 @@ func Run(ctx context.Context, cfg Config) (result report.Result, err error) {
 	if cfg.Job == nil {
 		return (&node{Config: cfg}).runOwnTask(ctx)
 	}
+	if err := cfg.Device.CheckJob(cfg.Job); err != nil { // before the data is read
+		return result, err
+	}
 	cfg.Job = new(*cfg.Job) // opening a job modifies it
 	n := &node{Config: cfg, ownParts: cfg.Loader.Env.Parts}
 	defer func() {

@@ -21,7 +21,7 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 	for _, n := range numbers {
 		to <- n.desc
 	}
-	for _, d := range []*prometheus.Desc{live, ready, state, scalar, stepDuration, savedAt} {
+	for _, d := range []*prometheus.Desc{live, ready, state, scalar, stepDuration, savedAt, gpuUsed, gpuTotal} {
 		to <- d
 	}
 }
@@ -92,6 +92,10 @@ func (r report) status(s *train.Status) {
 	}
 	if !s.SavedAt.IsZero() {
 		r.send(savedAt, prometheus.GaugeValue, float64(s.SavedAt.UnixMilli())/1000)
+	}
+	if d := s.Device; d != nil && d.TotalBytes > 0 {
+		r.send(gpuUsed, prometheus.GaugeValue, float64(d.UsedBytes), label(d.Name))
+		r.send(gpuTotal, prometheus.GaugeValue, float64(d.TotalBytes), label(d.Name))
 	}
 	t := s.Totals
 	r.phase(t, "data", t.Data)

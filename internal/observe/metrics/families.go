@@ -62,6 +62,8 @@ var (
 	state        = describe("node_state", "1 for the current state of the node, 0 for the others.", "state")
 	scalar       = describe("run_metric", "Loss and metrics: means of the current epoch, and of the last validation with the prefix val_.", "name")
 	savedAt      = describe("node_checkpoint_timestamp_seconds", "Time at which this node completed its latest checkpoint.")
+	gpuUsed      = describe("node_gpu_memory_used_bytes", "Memory that this node has allocated on its GPU.", "device")
+	gpuTotal     = describe("node_gpu_memory_bytes", "Memory of this node's GPU.", "device")
 	stepDuration = describe("node_step_duration_seconds", "Time of a step by phase; reduce includes waiting for the slowest node.", "phase")
 )
 

@@ -25,6 +25,7 @@ func status() *train.Status {
 	return &train.Status{
 		Ready: train.Ready{Node: "node-1", Trajectory: "399f7c72e80713ae"},
 		Job:   "cats \"and\" dogs", State: "training",
+		Device: &train.Device{Name: "cuda:0 (NVIDIA H200)", UsedBytes: 3 << 30, TotalBytes: 140 << 30},
 		Progress: train.Progress{
 			Age:  20,
 			Node: "node-1", World: 2, Step: 1107, Steps: 2110, Epoch: 3, Epochs: 5, Samples: 212544,

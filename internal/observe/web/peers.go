@@ -12,8 +12,8 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// peers holds what gossip doesn't carry about the other nodes: the URLs of their pages, and their step times by phase. Each node is polled
-// when it appears, so that its page can fail over to this one. While the page is open, the nodes are polled one at a time, which costs the
+// peers holds what gossip doesn't carry about the other nodes: the URLs of their pages, their devices, and their step times by phase. Each
+// node is polled when it appears, so that its page can fail over to this one. While the page is open, the nodes are polled one at a time, which costs the
 // same in a cluster of any size.
 type peers struct {
 	ask  func(ctx context.Context, addr string) (*train.Status, error)
@@ -31,6 +31,7 @@ type peer struct {
 	page   string // "" if it has not answered yet, or has none
 	state  string
 	phases *train.PhaseMillis
+	device *report.Device
 	asked  time.Time
 
 	progress train.Progress
@@ -121,7 +122,7 @@ func (p *peers) poll(ctx context.Context, m train.MemberStatus) {
 	reported.asked = time.Now()
 	if err == nil && s.Incarnation == m.Incarnation { // else it starts, or has just died
 		reported.page, reported.state, reported.phases = s.HTTP, s.State, &s.Phases
-		reported.progress = s.Progress
+		reported.progress, reported.device = s.Progress, s.Device
 		p.seen[s.HTTP] = true
 	}
 	if _, present := p.reported[m.Incarnation]; present {
@@ -179,10 +180,10 @@ func (p *peers) nodes(s *train.Status) (all []observe.Node) {
 		listed[m.Node] = true
 		reported := p.reported[m.Incarnation]
 		if m.Self {
-			reported.state, reported.phases = s.State, &s.Phases
+			reported.state, reported.phases, reported.device = s.State, &s.Phases, s.Device
 		}
 		n := observe.Node{Name: m.Node, Role: m.Role, Zone: m.Zone, Rank: m.Rank, Speed: m.Speed, Self: m.Self, State: reported.state, Phases: reported.phases, Lag: m.Lag}
-		n.Incarnation = m.Incarnation
+		n.Incarnation, n.Device = m.Incarnation, reported.device
 		if i := slices.IndexFunc(s.Holdings, func(h report.Holding) bool { return h.Node == m.Node }); i >= 0 && len(s.Holdings) > 1 {
 			n.Holding = &s.Holdings[i]
 		}

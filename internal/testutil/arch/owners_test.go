@@ -76,6 +76,31 @@ func commandProblems(s source) (bad []string) {
 	return bad
 }
 
+// ofCards lists the packages that know NVIDIA's cards, with all below them.
+var ofCards = []string{"internal/sys/card", "internal/compute/device/gpu", "internal/compute/ptx", "cmd/dlnode-card"}
+
+// cardProblems checks that the rest of the product reaches those packages only through package devices.
+func cardProblems(s source) (bad []string) {
+	knowsCards := func(dir string) bool {
+		return slices.ContainsFunc(ofCards, func(root string) bool { return within(dir, root) })
+	}
+	if !isProduct(s) || knowsCards(s.dir()) || s.dir() == "internal/node/devices" {
+		return nil
+	}
+	s.imports(func(pos token.Pos, path string) {
+		if knowsCards(strings.TrimPrefix(path, module+"/")) {
+			bad = append(bad, s.at(pos, "only package devices may import %s", path))
+		}
+	})
+	return bad
+}
+
+func TestOnePackageChoosesTheDevice(t *testing.T) {
+	for _, s := range sources(t) {
+		report(t, cardProblems(s))
+	}
+}
+
 func TestOnePackageOwnsTheLayoutOfARun(t *testing.T) {
 	for _, s := range sources(t) {
 		report(t, layoutProblems(s))

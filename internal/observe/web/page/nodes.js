@@ -14,7 +14,8 @@ export function showNodes(run) {
   const place = byId('nodes');
   const { summary = '', advice = '' } = run.speedup ?? {};
   const nodes = nodesOf(run);
-  show(place, !run.isAlone() && (!!summary || nodes.length > 0));
+  const hasGPU = nodes.some(gpuOf);
+  show(place, hasGPU || (!run.isAlone() && (!!summary || nodes.length > 0)));
   if (!place.firstChild) build(place);
   const [head, rows, key, speedup, hint] = place.children;
   for (const title of head.querySelectorAll('span')) show(title, nodes.some((n) => n.rank >= 0));
@@ -37,6 +38,12 @@ function nodesOf(run) {
   if (isFinished(run)) return nodes.filter(isLost);
   if (run.state !== 'unreachable') return nodes;
   return nodes.map((n) => (isLost(n) ? n : { name: n.name, zone: n.zone, role: 'unreachable', rank: -1 }));
+}
+
+// gpuOf describes the GPU of a node, if it has one.
+function gpuOf({ device }) {
+  if (!device?.total_bytes) return '';
+  return `${device.name}, ${si(device.used_bytes ?? 0)}B of ${si(device.total_bytes)}B`;
 }
 
 function build(place) {
@@ -78,7 +85,7 @@ function updateNode(e, n) {
   const lag = onStandby && n.lag_seconds && `${Math.round(n.lag_seconds)} s behind`;
   const holding = isLost ? null : n.holding;
   const needed = holding && !holding.may_turn_off && 'keep on';
-  write(who.lastChild, [isLost ? '× lost' : n.role === 'worker' ? '' : n.role, lag, n.zone, needed].filter(Boolean).join(', '));
+  write(who.lastChild, [isLost ? '× lost' : n.role === 'worker' ? '' : n.role, lag, n.zone, !isLost && gpuOf(n), needed].filter(Boolean).join(', '));
   const verdict = holding && (needed ? `The run depends on this machine: ${holding.reason}.` : 'This machine may be turned off.');
   e.title = [n.self && 'This node serves the page.', verdict].filter(Boolean).join(' ');
   write(share, isLost || n.rank < 0 ? '' : percent(n.share));
