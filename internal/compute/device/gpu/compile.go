@@ -11,6 +11,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/device"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 	"github.com/dlnode/dlnode/internal/compute/ptx"
 )
 
@@ -104,7 +105,7 @@ func (g *graph) lowerGraph(source *device.Graph) []*group {
 	var values, replacements, replaced []view
 	var writers []*tensor
 	for _, n := range source.Nodes {
-		args := pick(values, n.Args)
+		args := strided.Pick(values, n.Args)
 		switch n.Kind {
 		case device.Load:
 			values, isLoaded[n.Place] = append(values, places[n.Place]), true
@@ -112,12 +113,12 @@ func (g *graph) lowerGraph(source *device.Graph) []*group {
 			values = append(values, g.lower(n.Function, args)...)
 		case device.Stack:
 			v := args[0].spread(source.Values[n.Args[0]].Copies)
-			values = append(values, v.with(v.broadcast(withCopies(1, v.dims), shifted(firstAxes(len(v.dims))))))
+			values = append(values, v.with(v.Broadcast(withCopies(1, v.Dims), shifted(firstAxes(len(v.Dims))))))
 		case device.Store:
 			v, target := g.withCanonicalNaNs(args[0]), places[n.Place]
 			if isLoaded[n.Place] {
 				replacements, replaced = append(replacements, v), append(replaced, target)
-			} else if v.len() > 0 {
+			} else if v.Len() > 0 {
 				t := g.copy(v.spread(target.copies())).pin()
 				t.home, t.escapes, writers = target.of, true, append(writers, t)
 			}

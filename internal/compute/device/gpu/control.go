@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // ErrDiverges reports a loop or a branch in which the microbatches may take different ways.
@@ -60,7 +61,7 @@ func needsHost(op *program.Op, args []view) bool {
 	case program.Erf, program.Erfc:
 		return args[0].of.typ == program.Float64
 	case program.Sort, program.TopK:
-		return args[0].len()*args[0].dims[sortedAxis(op)] > mostPairs
+		return args[0].Len()*args[0].Dims[sortedAxis(op)] > mostPairs
 	}
 	return false
 }
@@ -68,7 +69,7 @@ func needsHost(op *program.Op, args []view) bool {
 func (g *graph) onHost(op *program.Op, args []view) []view {
 	c := &control{op: op}
 	for _, arg := range args {
-		c.operands = append(c.operands, g.copy(arg).pin().as(arg.dims...))
+		c.operands = append(c.operands, g.copy(arg).pin().as(arg.Dims...))
 	}
 	c.results = g.newArrays(op.Results, args[0].copies())
 	g.addControl(c, c.operands, c.results)
@@ -105,7 +106,7 @@ func (g *graph) while(op *program.Op, args []view, constants []program.Tensor) [
 	}
 	var changing []int
 	for i, output := range next.Outputs {
-		if int(output) != i && args[i].len() > 0 {
+		if int(output) != i && args[i].Len() > 0 {
 			changing = append(changing, i)
 		} else {
 			share(args[i])
@@ -130,7 +131,7 @@ func (g *graph) while(op *program.Op, args []view, constants []program.Tensor) [
 	}
 
 	c := &control{op: op, flag: g.newTensor(program.Bool, 1), bodies: make([][]*group, 2)}
-	c.bodies[1] = body.finish(pick(outputs, changing), pick(state, changing))
+	c.bodies[1] = body.finish(strided.Pick(outputs, changing), strided.Pick(state, changing))
 	if c.iterations, c.isCounted = count, isCounted; !isCounted {
 		test := g.newGraph()
 		holds := test.lower(condition, state)
@@ -141,9 +142,9 @@ func (g *graph) while(op *program.Op, args []view, constants []program.Tensor) [
 	}
 	for _, i := range changing {
 		state[i].of.home = g.copy(args[i].spread(state[i].copies())).pin()
-		args[i] = state[i].of.home.as(state[i].dims...)
+		args[i] = state[i].of.home.as(state[i].Dims...)
 	}
-	g.addControl(c, args, pick(state, changing))
+	g.addControl(c, args, strided.Pick(state, changing))
 	return state
 }
 
@@ -166,7 +167,7 @@ func evaluateScalars(f *program.Function, inputs []program.Tensor) []program.Ten
 	values := slices.Clone(inputs)
 	for i := range f.Ops {
 		op := &f.Ops[i]
-		args, results := pick(values, op.Args), make([]program.Tensor, len(op.Results))
+		args, results := strided.Pick(values, op.Args), make([]program.Tensor, len(op.Results))
 		isKnown := !slices.ContainsFunc(args, func(t program.Tensor) bool { return t.Data == nil })
 		if isKnown && (op.Code == program.Constant || op.Code.IsElementwise()) && op.Results[0].Rank() == 0 {
 			results[0] = program.NewTensor(op.Results[0])
@@ -174,5 +175,5 @@ func evaluateScalars(f *program.Function, inputs []program.Tensor) []program.Ten
 		}
 		values = append(values, results...)
 	}
-	return pick(values, f.Outputs)
+	return strided.Pick(values, f.Outputs)
 }

@@ -111,7 +111,9 @@ func (e *emitter) element(t *tensor, i ptx.Index) ptx.Value {
 }
 
 // at returns the element of a view at some indices. Missing ones are 0.
-func (e *emitter) at(v view, at []ptx.Index) ptx.Value { return e.element(v.of, v.position(at)) }
+func (e *emitter) at(v view, at []ptx.Index) ptx.Value {
+	return e.element(v.of, positionOf(v.layout, at))
+}
 
 // nth returns element i of a view, in row-major order.
 func (e *emitter) nth(v view, i ptx.Index) ptx.Value {
@@ -119,8 +121,8 @@ func (e *emitter) nth(v view, i ptx.Index) ptx.Value {
 }
 
 func (e *emitter) positionIn(l layout, i ptx.Index) ptx.Index {
-	l = l.merged()
-	return l.position(e.Digits(i, l.dims))
+	l = l.Merged()
+	return positionOf(l, e.Digits(i, l.Dims))
 }
 
 func (e *emitter) store(t *tensor, i ptx.Index, x ptx.Value) {

@@ -114,7 +114,7 @@ func (g *graph) finish(values, targets []view, writers ...*tensor) []*group {
 
 // write returns the tensor that gives the target the elements of v, or nil if it has them.
 func (g *graph) write(v view, target *tensor, all []view) *tensor {
-	if v.len() == 0 || v.of == target && v.isWhole() {
+	if v.Len() == 0 || v.of == target && v.isWhole() {
 		return nil
 	}
 	if t := v.of; t.patch != nil && v.isWhole() && t.home.isCopyOf(target) && g.uses(target, all) == 1 {
@@ -143,7 +143,7 @@ func (g *graph) uses(t *tensor, outputs []view) (n int) {
 
 // withCanonicalNaNs returns v as an output of a run.
 func (g *graph) withCanonicalNaNs(v view) view {
-	if !v.of.typ.IsFloat() || v.len() == 0 {
+	if !v.of.typ.IsFloat() || v.Len() == 0 {
 		return v
 	}
 	return g.mapped(v.of.typ, 1, []view{v}, func(x []ptx.Value) ptx.Value { return canonical(x[0]) })

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 	"github.com/dlnode/dlnode/internal/compute/ptx"
 )
 
@@ -62,7 +63,7 @@ type task struct {
 
 func (t *tensor) bytes() int { return t.len * t.typ.Size() }
 
-func (t *tensor) as(dims ...int) view { return view{t, rowMajor(dims...)} }
+func (t *tensor) as(dims ...int) view { return view{t, strided.RowMajor(dims...)} }
 
 // root returns the tensor that owns the memory of t.
 func (t *tensor) root() *tensor {
@@ -106,8 +107,8 @@ const (
 func reading(u use, views ...view) (operands []operand) {
 	for _, v := range views {
 		switch {
-		case v.len() == 0:
-		case v.isBroadcast():
+		case v.Len() == 0:
+		case v.IsBroadcast():
 			operands = append(operands, operand{v, repeated})
 		case u == aligned && !v.isWhole():
 			operands = append(operands, operand{v, moved})
@@ -175,23 +176,23 @@ func (g *graph) remember(name string, args []view, build func() []view) []view {
 // copy returns a new tensor with the elements of v, in row-major order.
 func (g *graph) copy(v view) *tensor {
 	f := func(e *emitter, i ptx.Index) ptx.Value { return e.nth(v, i) }
-	return g.add(&tensor{typ: v.of.typ, len: v.len(), args: reading(aligned, v), formula: f})
+	return g.add(&tensor{typ: v.of.typ, len: v.Len(), args: reading(aligned, v), formula: f})
 }
 
 // dense returns a whole view with the elements of v.
 func (g *graph) dense(v view) view {
 	if v.isWhole() {
-		return v.of.as(v.dims...)
+		return v.of.as(v.Dims...)
 	}
-	flat := v.with(v.merged())
-	return g.remember("dense", []view{flat}, func() []view { return []view{g.copy(flat).as()} })[0].of.as(v.dims...)
+	flat := v.with(v.Merged())
+	return g.remember("dense", []view{flat}, func() []view { return []view{g.copy(flat).as()} })[0].of.as(v.Dims...)
 }
 
 func (g *graph) reshape(v view, dims ...int) view {
-	if v.len() == 0 {
+	if v.Len() == 0 {
 		return g.literal(v.of.typ, 0, dims)
 	}
-	if l, ok := v.reshaped(dims); ok {
+	if l, ok := v.Reshaped(dims); ok {
 		return v.with(l)
 	}
 	return g.dense(v).of.as(dims...)
@@ -203,7 +204,7 @@ func (g *graph) literal(typ program.Type, bits uint64, dims []int) view {
 		f := func(e *emitter, _ ptx.Index) ptx.Value { return e.Bits(registerType(typ), bits) }
 		return []view{g.add(&tensor{typ: typ, len: 1, formula: f, isLiteral: true}).as()}
 	})[0]
-	return scalar.with(scalar.broadcast(slices.Clone(dims), nil))
+	return scalar.with(scalar.Broadcast(slices.Clone(dims), nil))
 }
 
 // constant returns a value that all copies share.

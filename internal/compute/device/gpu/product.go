@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 	"github.com/dlnode/dlnode/internal/compute/ptx"
 )
 
@@ -29,12 +30,12 @@ func (f factor) varies(axis int) bool { return f.strides[axis] != 0 }
 
 // factorOf returns the factor of a view that has the axes of the result, and then those of the terms.
 func factorOf(v view) factor {
-	return factor{v.strides, func(e *emitter, result, term []ptx.Index) ptx.Value {
+	return factor{v.Strides, func(e *emitter, result, term []ptx.Index) ptx.Value {
 		return e.at(v, slices.Concat(result, term))
 	}}
 }
 
-func (c *contraction) size(axes []int) int { return product(pick(c.result.dims, axes)) }
+func (c *contraction) size(axes []int) int { return product(strided.Pick(c.result.Dims, axes)) }
 
 func (c *contraction) problem() Problem {
 	return Problem{c.size(c.batch), c.size(c.rows), c.size(c.columns), product(c.terms)}
@@ -43,8 +44,8 @@ func (c *contraction) problem() Problem {
 // contract adds a contraction whose result is dense. Matrices of float32 get a kernel with tiles. Anything else, such
 // as a depthwise convolution, gets a thread for each result.
 func (g *graph) contract(c *contraction, args ...view) view {
-	typ, order := args[0].of.typ, c.result.inMemoryOrder(firstAxes(len(c.result.dims)))
-	order = slices.DeleteFunc(order, func(axis int) bool { return c.result.dims[axis] == 1 })
+	typ, order := args[0].of.typ, c.result.InMemoryOrder(firstAxes(len(c.result.Dims)))
+	order = slices.DeleteFunc(order, func(axis int) bool { return c.result.Dims[axis] == 1 })
 	if len(order) > 0 && !c.right.varies(order[len(order)-1]) {
 		c.left, c.right = c.right, c.left // threads store neighboring columns
 	}
@@ -58,14 +59,15 @@ func (g *graph) contract(c *contraction, args ...view) view {
 			c.batch = append(c.batch, axis)
 		}
 	}
-	p, t := c.problem(), &tensor{typ: typ, len: c.result.len(), args: reading(repeated, args...)}
+	p, t := c.problem(), &tensor{typ: typ, len: c.result.Len(), args: reading(repeated, args...)}
 	if typ == program.Float32 && min(p.Rows, p.Columns) > 1 && p.Terms > quad {
 		t.product = c
 		return view{g.add(t), c.result}
 	}
 	t.kind = "product without tiles"
-	return view{g.array(t.chained(c.terms, 5), pick(c.result.dims, order), func(e *emitter, digits []ptx.Index) ptx.Value {
-		at := make([]ptx.Index, len(c.result.dims))
+	dims := strided.Pick(c.result.Dims, order)
+	return view{g.array(t.chained(c.terms, 5), dims, func(e *emitter, digits []ptx.Index) ptx.Value {
+		at := make([]ptx.Index, len(c.result.Dims))
 		setAxes(at, order, digits)
 		return e.chain(c.terms, []ptx.Value{e.zero(typ)}, func(term []ptx.Index) link {
 			x, y := c.left.at(e, at, term), c.right.at(e, at, term)
@@ -90,21 +92,22 @@ func setAxes[T any](list []T, axes []int, values []T) {
 func (g *graph) dot(axes *program.DotAxes, x, y view, wanted []int) view {
 	xBatch, yBatch := afterCopies(axes.LeftBatch), afterCopies(axes.RightBatch)
 	xSum, ySum := shifted(axes.LeftSum), shifted(axes.RightSum)
-	xFree, yFree := program.OtherAxes(len(x.dims), xBatch, xSum), program.OtherAxes(len(y.dims), yBatch, ySum)
-	dims, terms := slices.Concat(pick(x.dims, xBatch), pick(x.dims, xFree), pick(y.dims, yFree)), pick(x.dims, xSum)
+	xFree, yFree := program.OtherAxes(len(x.Dims), xBatch, xSum), program.OtherAxes(len(y.Dims), yBatch, ySum)
+	dims := slices.Concat(strided.Pick(x.Dims, xBatch), strided.Pick(x.Dims, xFree), strided.Pick(y.Dims, yFree))
+	terms := strided.Pick(x.Dims, xSum)
 	if product(terms) == 0 {
 		return g.literal(x.of.typ, 0, dims)
 	}
 	all := slices.Concat(dims, terms)
 	numbers, batch, rank := firstAxes(len(all)), len(xBatch), len(dims)
 	side := func(v view, own, free []int) factor {
-		return factorOf(v.with(v.permuted(own).broadcast(all, slices.Concat(numbers[:batch], free, numbers[rank:]))))
+		return factorOf(v.with(v.Permuted(own).Broadcast(all, slices.Concat(numbers[:batch], free, numbers[rank:]))))
 	}
 	if wanted == nil || wanted[rank-1] < batch {
 		wanted = numbers[:rank]
 	}
 	return g.contract(&contraction{
-		result: storedAs(dims, wanted), terms: terms,
+		result: strided.StoredAs(dims, wanted), terms: terms,
 		left:  side(x, slices.Concat(xBatch, xFree, xSum), numbers[batch:batch+len(xFree)]),
 		right: side(y, slices.Concat(yBatch, yFree, ySum), numbers[batch+len(xFree):rank]),
 	}, x, y)

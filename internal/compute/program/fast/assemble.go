@@ -3,6 +3,7 @@ package fast
 import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // A transfer copies a view into a part of a tensor. Workspace.shift is added to its positions.
@@ -19,7 +20,7 @@ type shift struct{ to, from int }
 const transferUnit = 1 << 12
 
 func newTransfer(to, from view) *transfer {
-	return &transfer{to.of, from.of, newMover(to.of.typ, to.layout, from.layout), from.len()}
+	return &transfer{to.of, from.of, newMover(to.of.typ, to.layout, from.layout), from.Len()}
 }
 
 func (t *transfer) run(w *Workspace, s shift) {
@@ -62,7 +63,7 @@ func (g *graph) assemble(shape program.Shape, pieces []piece) view {
 	var transfers assembly
 	var args []view
 	for _, p := range pieces {
-		if p.len() > 0 {
+		if p.Len() > 0 {
 			transfers = append(transfers, newTransfer(view{result, p.place}, p.view))
 			args = append(args, p.view)
 		}
@@ -75,11 +76,11 @@ func (g *graph) concatenate(shape program.Shape, axis int, parts []view) view {
 	if len(parts) == 1 {
 		return parts[0]
 	}
-	all, at := rowMajor(shape.Dims...), 0
+	all, at := strided.RowMajor(shape.Dims...), 0
 	pieces := make([]piece, len(parts))
 	for i, part := range parts {
-		pieces[i] = piece{part, all.sliced(axis, at, part.dims[axis], 1)}
-		at += part.dims[axis]
+		pieces[i] = piece{part, all.Sliced(axis, at, part.Dims[axis], 1)}
+		at += part.Dims[axis]
 	}
 	return g.assemble(shape, pieces)
 }
@@ -88,26 +89,26 @@ func (g *graph) concatenate(shape program.Shape, axis int, parts []view) view {
 func (g *graph) pad(x, fill view, padding []program.Padding) view {
 	dims := make([]int, len(padding))
 	for axis, p := range padding {
-		dims[axis] = p.Low + (x.dims[axis]-1)*(p.Interior+1) + 1 + p.High
+		dims[axis] = p.Low + (x.Dims[axis]-1)*(p.Interior+1) + 1 + p.High
 	}
-	all := rowMajor(dims...)
+	all := strided.RowMajor(dims...)
 	place := all
 	for axis, p := range padding {
 		step := p.Interior + 1
 		first := ceilDiv(max(-p.Low, 0), step)
-		count := x.dims[axis] - first - ceilDiv(max(-p.High, 0), step)
+		count := x.Dims[axis] - first - ceilDiv(max(-p.High, 0), step)
 		if count <= 0 {
 			return fill.repeated(dims)
 		}
-		x = x.with(x.sliced(axis, first, count, 1))
-		place = place.sliced(axis, p.Low+first*step, count, step)
+		x = x.with(x.Sliced(axis, first, count, 1))
+		place = place.Sliced(axis, p.Low+first*step, count, step)
 	}
-	if x.len() == all.len() {
+	if x.Len() == all.Len() {
 		return x
 	}
 	var pieces []piece
 	for _, border := range borders(all, place) {
-		pieces = append(pieces, piece{fill.repeated(border.dims), border})
+		pieces = append(pieces, piece{fill.repeated(border.Dims), border})
 	}
 	return g.assemble(x.of.typ.Of(dims...), append(pieces, piece{x, place}))
 }
@@ -116,16 +117,16 @@ func (g *graph) pad(x, fill view, padding []program.Padding) view {
 func borders(all, slice layout) (parts []layout) {
 	const leastRun = 16 // elements of a part in a row; shorter ones are slower than covering the slice too
 	rest := all
-	for axis, dim := range all.dims {
-		first, count := slice.offset/all.strides[axis]%dim, slice.dims[axis]
+	for axis, dim := range all.Dims {
+		first, count := slice.Offset/all.Strides[axis]%dim, slice.Dims[axis]
 		if count == dim {
 			continue
 		}
-		if slice.strides[axis] != all.strides[axis] || all.strides[axis] < leastRun {
+		if slice.Strides[axis] != all.Strides[axis] || all.Strides[axis] < leastRun {
 			return append(parts, rest)
 		}
-		parts = append(parts, rest.sliced(axis, 0, first, 1), rest.sliced(axis, first+count, dim-first-count, 1))
-		rest = rest.sliced(axis, first, count, 1)
+		parts = append(parts, rest.Sliced(axis, 0, first, 1), rest.Sliced(axis, first+count, dim-first-count, 1))
+		rest = rest.Sliced(axis, first, count, 1)
 	}
 	return parts
 }
@@ -140,9 +141,9 @@ type starts struct {
 func newStarts(values []view, array layout, part []int) starts {
 	limits := make([]int, len(values))
 	for axis := range limits {
-		limits[axis] = array.dims[axis] - part[axis]
+		limits[axis] = array.Dims[axis] - part[axis]
 	}
-	return starts{values, limits, array.strides}
+	return starts{values, limits, array.Strides}
 }
 
 // position returns the distance of the part from the beginning of the array.
@@ -150,7 +151,7 @@ func (s *starts) position(w *Workspace) int {
 	at := 0
 	for axis, v := range s.values {
 		if limit := s.limits[axis]; limit > 0 {
-			at += min(max(w.index(v.of, v.offset), 0), limit) * s.strides[axis]
+			at += min(max(w.index(v.of, v.Offset), 0), limit) * s.strides[axis]
 		}
 	}
 	return at
@@ -163,7 +164,7 @@ type dynamicSlice struct {
 
 func (g *graph) dynamicSlice(shape program.Shape, args []view) view {
 	x, result := args[0], g.newTensor(shape.Type, shape.Len()).as(shape.Dims...)
-	part := x.with(layout{shape.Dims, x.strides, x.offset})
+	part := x.with(layout{Dims: shape.Dims, Strides: x.Strides, Offset: x.Offset})
 	g.addTask(&dynamicSlice{newTransfer(result, part), newStarts(args[1:], x.layout, shape.Dims)}, result.of, args...)
 	return result
 }
@@ -180,12 +181,12 @@ type dynamicUpdate struct {
 
 func (g *graph) dynamicUpdate(args []view) view {
 	x, part := args[0], args[1]
-	if part.len() == x.len() {
+	if part.Len() == x.Len() {
 		return part
 	}
-	result := g.newTensor(x.of.typ, x.len()).as(x.dims...)
-	place := result.with(layout{dims: part.dims, strides: result.strides})
-	at := newStarts(args[2:], result.layout, part.dims)
+	result := g.newTensor(x.of.typ, x.Len()).as(x.Dims...)
+	place := result.with(layout{Dims: part.Dims, Strides: result.Strides})
+	at := newStarts(args[2:], result.layout, part.Dims)
 	task := &dynamicUpdate{newTransfer(result, x), newTransfer(place, part), at}
 	g.addTask(task, result.of, args...).mayOverwrite(result.of, x)
 	return result

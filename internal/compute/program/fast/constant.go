@@ -28,15 +28,15 @@ func (g *graph) newConstant(shape program.Shape, data []byte) view {
 }
 
 // repeated returns an array of the given dimensions that has the first element of v everywhere.
-func (v view) repeated(dims []int) view { return v.with(v.broadcast(dims, nil)) }
+func (v view) repeated(dims []int) view { return v.with(v.Broadcast(dims, nil)) }
 
 // scalar returns the bytes of the element that a constant view has everywhere, or nil if it is no such view.
 func (v view) scalar() []byte {
-	if v.of.constant == nil || !v.isUniform() {
+	if v.of.constant == nil || !v.IsUniform() {
 		return nil
 	}
 	size := v.of.typ.Size()
-	return v.of.constant[v.offset*size:][:size]
+	return v.of.constant[v.Offset*size:][:size]
 }
 
 // float32 returns the number that a constant view of that type has everywhere.
@@ -71,5 +71,5 @@ func (g *graph) folded(code program.Code, typ program.Type, args []view) (_ view
 	}
 	result := program.NewTensor(typ.Of())
 	plain.Elementwise(code, args[len(args)-1].of.typ, typ)(result.Data, scalars[0], scalars[1], scalars[2])
-	return g.constant(typ.Of(args[0].dims...), result.Data), true
+	return g.constant(typ.Of(args[0].Dims...), result.Data), true
 }

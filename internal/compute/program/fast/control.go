@@ -6,6 +6,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // capture returns the view by which a body reads a value of the enclosing function, without a copy.
@@ -67,7 +68,7 @@ func (g *graph) conditional(op *program.Op, args []view) []view {
 }
 
 func (c *conditional) run(w *Workspace) error {
-	index := w.index(c.index.of, c.index.offset)
+	index := w.index(c.index.of, c.index.Offset)
 	if index < 0 || index >= len(c.branches) {
 		index = len(c.branches) - 1
 	}
@@ -91,10 +92,10 @@ func (g *graph) while(op *program.Op, args []view) []view {
 	state := slices.Clone(args)
 	var changing []int
 	for i, arg := range args {
-		if op.Bodies[1].Outputs[i] == program.Value(i) || arg.len() == 0 {
+		if op.Bodies[1].Outputs[i] == program.Value(i) || arg.Len() == 0 {
 			continue
 		}
-		state[i] = g.newTensor(arg.of.typ, arg.len()).as(arg.dims...)
+		state[i] = g.newTensor(arg.of.typ, arg.Len()).as(arg.Dims...)
 		changing = append(changing, i)
 		task.start = append(task.start, newTransfer(state[i], arg))
 		n.results = append(n.results, state[i].of)
@@ -119,7 +120,7 @@ func (l *while) compileBody(c *compiler, f *program.Function, state []view, chan
 	for _, i := range changing {
 		inputs[i].of.invariant = false
 	}
-	outputs := g.own(pick(g.lower(f, inputs), changing))
+	outputs := g.own(strided.Pick(g.lower(f, inputs), changing))
 	steps := postpone(schedule(g.steps(outputs)))
 	current := make([]*tensor, len(changing))
 	for j, i := range changing {

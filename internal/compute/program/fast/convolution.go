@@ -6,6 +6,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // A layer is a convolution whose operands have the order of axes that plain.Layer describes. other is w in the forward
@@ -41,8 +42,9 @@ func layerOf(op *program.Op, x, w view) (_ layer, ok bool) {
 // resultOf returns the result of the operation, given y or the gradient of w.
 func (l *layer) resultOf(op *program.Op, v view) view {
 	order := l.Output[:l.Rank]
-	reshaped, _ := v.reshaped(pick(op.Results[0].Dims, order)) // which only adds or drops axes, or splits dense ones
-	return v.with(reshaped.broadcast(op.Results[0].Dims, order))
+	// This only adds or drops axes, or splits dense ones.
+	reshaped, _ := v.Reshaped(strided.Pick(op.Results[0].Dims, order))
+	return v.with(reshaped.Broadcast(op.Results[0].Dims, order))
 }
 
 // axes returns the three spatial axes.
@@ -68,7 +70,7 @@ func (l *layer) filterRows() int { return l.Plane.KH * l.Plane.KW * l.Plane.C / 
 func (g *graph) directConvolution(op *program.Op, l layer) (_ view, ok bool) {
 	axes, p := l.axes(), &l.Plane
 	spans := []int{l.Samples, spanOf(axes[0]), spanOf(axes[1]), spanOf(axes[2]), p.C}
-	if !isModest(spans, l.x.len(), l.other.len(), op.Results[0].Len()) {
+	if !isModest(spans, l.x.Len(), l.other.Len(), op.Results[0].Len()) {
 		return view{}, false
 	}
 	l.x = g.reshape(l.x, l.Samples, l.Depth.In, p.H, p.W, p.C)
@@ -101,9 +103,9 @@ func (g *graph) padAxes(l *layer, all bool) {
 func (g *graph) pointwise(l layer) view {
 	x := l.x
 	for i, a := range l.axes() {
-		x.layout = x.sliced(1+i, 0, a.Out, a.Stride)
+		x.layout = x.Sliced(1+i, 0, a.Out, a.Stride)
 	}
-	pixels := x.len() / l.Plane.C
+	pixels := x.Len() / l.Plane.C
 	x = g.reshape(x, pixels, l.Plane.C)
 	axes, rows := &program.DotAxes{LeftSum: []int{1}, RightSum: []int{0}}, l.Plane.C
 	if l.IsFilterGrad {
@@ -125,7 +127,7 @@ type phase struct {
 
 // dilatedConvolution returns a transposed convolution, or the input gradient of a strided one, phase by phase.
 func (g *graph) dilatedConvolution(op *program.Op, x, w view) (_ view, ok bool) {
-	all := rowMajor(op.Results[0].Dims...)
+	all := strided.RowMajor(op.Results[0].Dims...)
 	phases, most := []phase{{op.Window, w.layout, all}}, 1
 	for i, win := range op.Window {
 		if most *= win.InputDilation; most > maxPhases {
@@ -141,7 +143,7 @@ func (g *graph) dilatedConvolution(op *program.Op, x, w view) (_ view, ok bool) 
 	covered := 0
 	for _, p := range phases {
 		part := *op
-		part.Window, part.Results = p.window, []program.Shape{program.Float32.Of(p.place.dims...)}
+		part.Window, part.Results = p.window, []program.Shape{program.Float32.Of(p.place.Dims...)}
 		l, ok := layerOf(&part, x, w.with(p.taps))
 		if !ok {
 			return view{}, false
@@ -150,17 +152,17 @@ func (g *graph) dilatedConvolution(op *program.Op, x, w view) (_ view, ok bool) 
 		if !ok {
 			return view{}, false
 		}
-		pieces, covered = append(pieces, piece{result, p.place}), covered+result.len()
+		pieces, covered = append(pieces, piece{result, p.place}), covered+result.Len()
 	}
-	if covered < all.len() {
-		pieces = slices.Insert(pieces, 0, piece{g.full(all.dims, 0), all})
+	if covered < all.Len() {
+		pieces = slices.Insert(pieces, 0, piece{g.full(all.Dims, 0), all})
 	}
 	return g.assemble(op.Results[0], pieces), true
 }
 
 // split appends the phases of p along one spatial axis. Outputs that meet only holes are in none of them.
 func (p phase) split(phases []phase, i, kernelAxis, outputAxis int) []phase {
-	win, outputs := p.window[i], p.place.dims[outputAxis]
+	win, outputs := p.window[i], p.place.Dims[outputAxis]
 	holes := win.InputDilation
 	outputStep, tapStep := holes/gcd(holes, win.Stride), holes/gcd(holes, win.Dilation)
 	for output := range min(outputStep, outputs) {
@@ -174,8 +176,8 @@ func (p phase) split(phases []phase, i, kernelAxis, outputAxis int) []phase {
 				Size: taps, Low: -position / holes, InputDilation: 1,
 				Stride: outputStep * win.Stride / holes, Dilation: tapStep * win.Dilation / holes,
 			}
-			place := p.place.sliced(outputAxis, output, ceilDiv(outputs-output, outputStep), outputStep)
-			phases = append(phases, phase{window, p.taps.sliced(kernelAxis, tap, taps, tapStep), place})
+			place := p.place.Sliced(outputAxis, output, ceilDiv(outputs-output, outputStep), outputStep)
+			phases = append(phases, phase{window, p.taps.Sliced(kernelAxis, tap, taps, tapStep), place})
 		}
 	}
 	return phases

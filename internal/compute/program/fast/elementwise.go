@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // maxOperands is the greatest number of operands of an element-wise operation.
@@ -24,20 +25,20 @@ func (g *graph) elementwise(code program.Code, typ program.Type, args ...view) v
 	for i, arg := range args {
 		ordered[i] = arg.transposed(order)
 	}
-	return view{g.mapped(code, typ, ordered...), storedAs(args[0].dims, order)}
+	return view{g.mapped(code, typ, ordered...), strided.StoredAs(args[0].Dims, order)}
 }
 
 // iterationOrder returns the axes along which some operand varies, the outermost first.
 func iterationOrder(args []view) []int {
 	var axes []int
-	for axis := range args[0].dims {
-		if slices.ContainsFunc(args, func(v view) bool { return v.variesAlong(axis) }) {
+	for axis := range args[0].Dims {
+		if slices.ContainsFunc(args, func(v view) bool { return v.VariesAlong(axis) }) {
 			axes = append(axes, axis)
 		}
 	}
 	best, newest := axes, -1
 	for _, arg := range args {
-		order := arg.inMemoryOrder(axes)
+		order := arg.InMemoryOrder(axes)
 		if arg.of.id > newest && arg.transposed(order).isWhole() {
 			best, newest = order, arg.of.id
 		}
@@ -56,7 +57,7 @@ func (g *graph) mapped(code program.Code, typ program.Type, args ...view) *tenso
 	}
 	key := appendViews(append([]byte(code), byte(typ)), flat)
 	return g.remember(key, func() []view {
-		result := g.newTensor(typ, flat[0].len())
+		result := g.newTensor(typ, flat[0].Len())
 		g.add(&node{code: code, args: flat, results: []*tensor{result}})
 		return []view{{of: result}}
 	})[0].of
@@ -66,12 +67,12 @@ func (g *graph) mapped(code program.Code, typ program.Type, args ...view) *tenso
 // pattern many times, as the statistics of a group normalization do, that pattern is made dense first.
 func (g *graph) flattened(v view) view {
 	const often, small = 16, 64
-	v.layout = v.merged()
-	for axis := len(v.dims) - 3; axis >= 0 && product(v.dims[axis+1:]) <= small; axis-- {
-		if v.strides[axis] == 0 && v.dims[axis] >= often {
-			others := program.OtherAxes(len(v.dims), []int{axis})
+	v.layout = v.Merged()
+	for axis := len(v.Dims) - 3; axis >= 0 && product(v.Dims[axis+1:]) <= small; axis-- {
+		if v.Strides[axis] == 0 && v.Dims[axis] >= often {
+			others := program.OtherAxes(len(v.Dims), []int{axis})
 			pattern := g.dense(v.transposed(others))
-			return pattern.with(pattern.broadcast(v.dims, others).merged())
+			return pattern.with(pattern.Broadcast(v.Dims, others).Merged())
 		}
 	}
 	return v
@@ -89,8 +90,8 @@ func commutes(code program.Code) bool {
 
 // comesAfter defines the order of operands that commute: older tensors first, and scalars last.
 func (v view) comesAfter(other view) bool {
-	if v.isUniform() != other.isUniform() {
-		return v.isUniform()
+	if v.IsUniform() != other.IsUniform() {
+		return v.IsUniform()
 	}
 	return v.of.id > other.of.id
 }
@@ -104,7 +105,7 @@ func (g *graph) simplified(code program.Code, typ program.Type, args []view) (_ 
 	case code == program.Select && x.scalar() != nil:
 		return args[2-x.scalar()[0]], true
 	case code == program.Negate && typ == program.Float32: // as a link of a chain
-		return g.elementwise(program.Multiply, typ, x, g.full(x.dims, -1)), true
+		return g.elementwise(program.Multiply, typ, x, g.full(x.Dims, -1)), true
 	case len(args) != 2:
 		return view{}, false
 	}
@@ -120,7 +121,7 @@ func (g *graph) simplified(code program.Code, typ program.Type, args []view) (_ 
 	case c == 2 && code == program.Power:
 		return g.elementwise(program.Multiply, typ, x, x), true
 	case code == program.Divide && hasExactReciprocal(c):
-		return g.elementwise(program.Multiply, typ, x, g.full(x.dims, 1/c)), true
+		return g.elementwise(program.Multiply, typ, x, g.full(x.Dims, 1/c)), true
 	}
 	return view{}, false
 }

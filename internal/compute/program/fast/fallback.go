@@ -37,7 +37,7 @@ func (f *fallback) run(w *Workspace) error {
 	tensors := w.tensors[:len(f.operands)]
 	for i, v := range f.operands {
 		shape := v.shape()
-		tensors[i] = program.Tensor{Shape: shape, Data: w.bytes(v.of)[v.offset*shape.Type.Size():][:shape.Bytes()]}
+		tensors[i] = program.Tensor{Shape: shape, Data: w.bytes(v.of)[v.Offset*shape.Type.Size():][:shape.Bytes()]}
 	}
 	args := len(tensors) - len(f.op.Results)
 	return plain.Apply(&f.op, tensors[:args], tensors[args:], w.bytes(f.scratch), w.stop)

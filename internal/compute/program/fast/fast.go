@@ -131,11 +131,11 @@ func (g *graph) own(views []view) []*tensor {
 	tensors, isTaken := make([]*tensor, len(views)), map[*tensor]bool{}
 	for i, v := range views {
 		tensors[i] = v.of
-		if v.len() == 0 {
+		if v.Len() == 0 {
 			tensors[i] = g.newTensor(v.of.typ, 0)
 		} else if !v.isWhole() || v.of.node == nil || v.of.invariant || isTaken[v.of] {
-			tensors[i] = g.newTensor(v.of.typ, v.len())
-			n := &node{code: copyCode, args: []view{v.with(v.merged())}, results: []*tensor{tensors[i]}}
+			tensors[i] = g.newTensor(v.of.typ, v.Len())
+			n := &node{code: copyCode, args: []view{v.with(v.Merged())}, results: []*tensor{tensors[i]}}
 			g.add(n)
 			n.once, tensors[i].invariant = false, false
 		}

@@ -113,7 +113,7 @@ func delayStatistics(nodes []*node) (order []*node) {
 			if p := arg.of.node; p != nil && (isDelayed[p] || p.fold != nil && p.fold.terms >= manyTerms) {
 				statistics = max(statistics, arg.of.len)
 			}
-			size = max(size, arg.len())
+			size = max(size, arg.Len())
 		}
 		for _, result := range n.results {
 			size = max(size, result.len)
@@ -161,7 +161,7 @@ func closeProducer(t *tensor) {
 func newGroup(n *node, position int) *group {
 	g := &group{members: []*node{n}, len: n.results[0].len, once: n.once, position: position}
 	if n.fold != nil {
-		g.len = n.args[0].len()
+		g.len = n.args[0].Len()
 		if n.fold.isOfRows() {
 			g.rows = n.fold
 		} else {
@@ -227,7 +227,7 @@ func (r *recomputation) visit(n *node) {
 		switch {
 		case !arg.of.stored:
 			r.visit(arg.of.node)
-		case arg.of.len < arg.len(): // a broadcast
+		case arg.of.len < arg.Len(): // a broadcast
 		case !arg.isWhole():
 			r.costly = true
 		case !slices.Contains(r.loaded, arg.of):

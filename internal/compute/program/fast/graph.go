@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // A tensor is a flat vector of elements: a constant, an input, or a result of a node.
@@ -34,7 +35,7 @@ func (t *tensor) placeIn(outer *tensor, offset int) {
 }
 
 // as returns the whole tensor as a row-major array.
-func (t *tensor) as(dims ...int) view { return view{t, rowMajor(dims...)} }
+func (t *tensor) as(dims ...int) view { return view{t, strided.RowMajor(dims...)} }
 
 // A view is an array whose elements lie in a tensor. Every value of a function becomes a view, so transposing,
 // broadcasting, slicing and reversing cost nothing until an operation reads the result.
@@ -43,15 +44,15 @@ type view struct {
 	layout
 }
 
-func (v view) shape() program.Shape { return v.of.typ.Of(v.dims...) }
+func (v view) shape() program.Shape { return v.of.typ.Of(v.Dims...) }
 
 // with returns another view of the same tensor.
 func (v view) with(l layout) view { return view{v.of, l} }
 
-func (v view) transposed(axes []int) view { return v.with(v.permuted(axes)) }
+func (v view) transposed(axes []int) view { return v.with(v.Permuted(axes)) }
 
 // isWhole reports whether the view has all elements of its tensor, in their order.
-func (v view) isWhole() bool { return v.offset == 0 && v.len() == v.of.len && v.isContiguous() }
+func (v view) isWhole() bool { return v.Offset == 0 && v.Len() == v.of.len && v.IsContiguous() }
 
 // A node computes tensors from views. It has either a task, or it becomes a part of a loop over tiles: then it is a
 // fold, a source of random bits, or an element-wise operation.
@@ -134,9 +135,9 @@ func (g *graph) remember(key []byte, build func() []view) []view {
 // appendViews appends bytes that identify the views.
 func appendViews(key []byte, views []view) []byte {
 	for _, v := range views {
-		key = appendInts(key, v.of.id, v.offset, len(v.dims))
-		key = appendInts(key, v.dims...)
-		key = appendInts(key, v.strides...)
+		key = appendInts(key, v.of.id, v.Offset, len(v.Dims))
+		key = appendInts(key, v.Dims...)
+		key = appendInts(key, v.Strides...)
 	}
 	return key
 }
@@ -150,27 +151,27 @@ func appendInts(key []byte, numbers ...int) []byte {
 
 // dense returns a view with the same elements in row-major order, which is a copy only if necessary.
 func (g *graph) dense(v view) view {
-	if v.len() == 0 || v.isContiguous() {
+	if v.Len() == 0 || v.IsContiguous() {
 		return v
 	}
-	if v.merged().hasLongTransposedRows() {
+	if hasLongTransposedRows(v.Merged()) {
 		return g.remember(appendViews([]byte("transposed "), []view{v}), func() []view {
-			return []view{g.assemble(v.shape(), []piece{{v, rowMajor(v.dims...)}})}
+			return []view{g.assemble(v.shape(), []piece{{v, strided.RowMajor(v.Dims...)}})}
 		})[0]
 	}
-	return g.mapped(copyCode, v.of.typ, v).as(v.dims...)
+	return g.mapped(copyCode, v.of.typ, v).as(v.Dims...)
 }
 
 // hasLongTransposedRows reports whether a merged layout is a transpose of which a tile holds too few rows for the
 // kernel, which takes eight at a time.
-func (l layout) hasLongTransposedRows() bool {
-	last := len(l.dims) - 1
-	return last > 0 && l.strides[last-1] == 1 && l.strides[last] > 1 && 8*l.dims[last] > tileLen
+func hasLongTransposedRows(l layout) bool {
+	last := len(l.Dims) - 1
+	return last > 0 && l.Strides[last-1] == 1 && l.Strides[last] > 1 && 8*l.Dims[last] > tileLen
 }
 
 // reshape returns the elements of v with other dimensions.
 func (g *graph) reshape(v view, dims ...int) view {
-	l, ok := v.reshaped(dims)
+	l, ok := v.Reshaped(dims)
 	if !ok {
 		return g.dense(v).of.as(dims...)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // A locator finds the slices of a Gather or Scatter. They are numbered like their index vectors, in row-major order.
@@ -21,29 +22,30 @@ type locator struct {
 }
 
 func newLocator(ix *program.Indexing, operand layout, indices view, all layout) locator {
-	last := len(indices.dims) - 1
-	l := locator{vectors: indices.transposed(firstAxes(last)), step: indices.strides[last]}
-	l.inSlices = all.permuted(program.OtherAxes(len(all.dims), ix.WindowAxes))
-	l.batch = operand.permuted(ix.OperandBatch).broadcast(l.vectors.dims, ix.IndexBatch)
+	last := len(indices.Dims) - 1
+	l := locator{vectors: indices.transposed(firstAxes(last)), step: indices.Strides[last]}
+	l.inSlices = all.Permuted(program.OtherAxes(len(all.Dims), ix.WindowAxes))
+	l.batch = operand.Permuted(ix.OperandBatch).Broadcast(l.vectors.Dims, ix.IndexBatch)
 
-	windowAxes := program.OtherAxes(len(operand.dims), ix.Collapsed, ix.OperandBatch)
-	l.slicesWindow = layout{dims: pick(all.dims, ix.WindowAxes), strides: pick(all.strides, ix.WindowAxes)}
-	l.operandWindow = layout{dims: l.slicesWindow.dims, strides: pick(operand.strides, windowAxes)}
+	windowAxes := program.OtherAxes(len(operand.Dims), ix.Collapsed, ix.OperandBatch)
+	l.slicesWindow = all.Permuted(ix.WindowAxes)
+	l.slicesWindow.Offset = 0
+	l.operandWindow = layout{Dims: l.slicesWindow.Dims, Strides: strided.Pick(operand.Strides, windowAxes)}
 	for _, axis := range ix.Indexed {
 		size := 1
 		if i := slices.Index(windowAxes, axis); i >= 0 {
-			size = l.slicesWindow.dims[i]
+			size = l.slicesWindow.Dims[i]
 		}
-		l.limits, l.strides = append(l.limits, operand.dims[axis]-size), append(l.strides, operand.strides[axis])
+		l.limits, l.strides = append(l.limits, operand.Dims[axis]-size), append(l.strides, operand.Strides[axis])
 	}
-	l.vectors.layout, l.batch, l.inSlices = l.vectors.merged(), l.batch.merged(), l.inSlices.merged()
+	l.vectors.layout, l.batch, l.inSlices = l.vectors.Merged(), l.batch.Merged(), l.inSlices.Merged()
 	return l
 }
 
 // find returns the position of a slice in the operand after clamping, and whether the slice lies there without it.
 func (l *locator) find(w *Workspace, slice int) (at int, isWithin bool) {
-	at, isWithin = l.batch.position(slice), true
-	vector := l.vectors.position(slice)
+	at, isWithin = l.batch.Position(slice), true
+	vector := l.vectors.Position(slice)
 	for i, limit := range l.limits {
 		start := w.index(l.vectors.of, vector+i*l.step)
 		isWithin = isWithin && 0 <= start && start <= limit
@@ -53,7 +55,7 @@ func (l *locator) find(w *Workspace, slice int) (at int, isWithin bool) {
 }
 
 // sliceCost returns the cost of finding and moving one slice.
-func (l *locator) sliceCost() kernel.Cost { return kernel.PassCost(64 + l.slicesWindow.len()) }
+func (l *locator) sliceCost() kernel.Cost { return kernel.PassCost(64 + l.slicesWindow.Len()) }
 
 type gather struct {
 	locator
@@ -70,15 +72,15 @@ func (g *graph) gather(op *program.Op, x, indices view) (_ view, ok bool) {
 }
 
 func (g *gather) run(w *Workspace) error {
-	w.share(g, g.vectors.len(), g.sliceCost())
+	w.share(g, g.vectors.Len(), g.sliceCost())
 	return nil
 }
 
 func (g *gather) compute(w *Workspace, _ *kernel.Scratch, lo, hi int) {
-	result, operand, n := w.bytes(g.result), w.bytes(g.operand), g.slicesWindow.len()
+	result, operand, n := w.bytes(g.result), w.bytes(g.operand), g.slicesWindow.Len()
 	for slice := lo; slice < hi; slice++ {
 		at, _ := g.find(w, slice)
-		g.mover.move(result, g.inSlices.position(slice), operand, at, 0, n)
+		g.mover.move(result, g.inSlices.Position(slice), operand, at, 0, n)
 	}
 }
 
@@ -95,7 +97,7 @@ func (g *graph) scatter(op *program.Op, x, indices, updates view) (_ view, ok bo
 	if !adds && op.Combiner != program.Replace {
 		return view{}, false
 	}
-	result := g.newTensor(x.of.typ, x.len()).as(x.dims...)
+	result := g.newTensor(x.of.typ, x.Len()).as(x.Dims...)
 	l := newLocator(op.Indexing, result.layout, indices, updates.layout)
 	task := &scatter{l, newTransfer(result, x), updates.of, newMover(x.of.typ, l.operandWindow, l.slicesWindow)}
 	task.mover.adds = adds
@@ -105,14 +107,14 @@ func (g *graph) scatter(op *program.Op, x, indices, updates view) (_ view, ok bo
 
 func (s *scatter) run(w *Workspace) error {
 	s.all.runUnlessInPlace(w)
-	result, updates, n := w.bytes(s.all.to), w.bytes(s.updates), s.slicesWindow.len()
+	result, updates, n := w.bytes(s.all.to), w.bytes(s.updates), s.slicesWindow.Len()
 	perCheck := int(max(checkCost/s.sliceCost(), 1))
-	for slice := range s.vectors.len() {
+	for slice := range s.vectors.Len() {
 		if slice%perCheck == 0 && w.stopped() {
 			break
 		}
 		if at, isWithin := s.find(w, slice); isWithin {
-			s.mover.move(result, at, updates, s.inSlices.position(slice), 0, n)
+			s.mover.move(result, at, updates, s.inSlices.Position(slice), 0, n)
 		}
 	}
 	return nil

@@ -3,6 +3,8 @@ package fast
 import (
 	"cmp"
 	"slices"
+
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // tileLen is the usual number of elements in a tile. The registers of a loop fit into the L2 cache, and the call of a
@@ -96,7 +98,7 @@ func (c *coder) compute(n *node) *value {
 		c.emit(instruction{random: n.random}, result)
 	case n.code == copyCode && result.memory == nil:
 		result = c.operand(n, n.args[0])
-	case n.code == copyCode && !n.args[0].isContiguous():
+	case n.code == copyCode && !n.args[0].IsContiguous():
 		c.emitLoad(result, n.args[0])
 	default:
 		c.emitApply(n, result)
@@ -129,10 +131,10 @@ func (c *coder) operand(n *node, arg view) *value {
 	if n.canInline(arg) && c.members[arg.of.node] {
 		return c.compute(arg.of.node)
 	}
-	if arg.isContiguous() {
+	if arg.IsContiguous() {
 		return c.inMemory(arg)
 	}
-	arg = arg.with(arg.merged())
+	arg = arg.with(arg.Merged())
 	key := string(appendViews(nil, []view{arg}))
 	if c.loads[key] == nil {
 		c.loads[key] = &value{operand: operand{size: arg.of.typ.Size()}}
@@ -145,16 +147,16 @@ func (c *coder) operand(n *node, arg view) *value {
 func (c *coder) inMemory(arg view) *value {
 	c.step.read(arg.of)
 	size := arg.of.typ.Size()
-	return &value{operand: operand{memory: arg.of, offset: arg.offset * size, size: size}}
+	return &value{operand: operand{memory: arg.of, offset: arg.Offset * size, size: size}}
 }
 
 // emitLoad copies the tiles of a merged view that is not contiguous.
 func (c *coder) emitLoad(result *value, arg view) {
-	in := instruction{load: newMover(arg.of.typ, rowMajor(arg.dims...), arg.layout)}
-	if period := arg.len() / arg.dims[0]; arg.strides[0] == 0 && period <= tileLen && result.memory == nil {
+	in := instruction{load: newMover(arg.of.typ, strided.RowMajor(arg.Dims...), arg.layout)}
+	if period := arg.Len() / arg.Dims[0]; arg.Strides[0] == 0 && period <= tileLen && result.memory == nil {
 		in.period, result.isKept = period, true
 		c.periods = append(c.periods, period)
-	} else if len(arg.dims) > 1 {
+	} else if len(arg.Dims) > 1 {
 		c.periods = append(c.periods, in.load.matrix.cols)
 	}
 	c.emit(in, result, c.inMemory(arg))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/programtest"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 func TestReductionsKeepTheOrderOfPlain(t *testing.T) {
@@ -32,7 +33,8 @@ func TestReductionsKeepTheOrderOfPlain(t *testing.T) {
 				for i := range reversed {
 					reversed[i] = len(c.dims) - 1 - i
 				}
-				x, transposed := floats(b, c.dims...), b.Transpose(floats(b, pick(c.dims, reversed)...), reversed...)
+				x := floats(b, c.dims...)
+				transposed := b.Transpose(floats(b, strided.Pick(c.dims, reversed)...), reversed...)
 				for _, v := range list(b.Apply(program.Multiply, x, x), transposed) {
 					for _, combiner := range []program.Code{program.Add, program.Maximum, program.Minimum} {
 						outputs = append(outputs, b.Reduce(combiner, v, c.axes...))

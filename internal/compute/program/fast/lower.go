@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // lower adds the nodes of a function to the graph, and returns its outputs.
@@ -11,9 +12,9 @@ func (g *graph) lower(f *program.Function, inputs []view) []view {
 	values, orders := slices.Clone(inputs), wantedOrders(f)
 	for i := range f.Ops {
 		op := &f.Ops[i]
-		values = append(values, g.lowerOp(op, pick(values, op.Args), orders[program.Value(len(values))])...)
+		values = append(values, g.lowerOp(op, strided.Pick(values, op.Args), orders[program.Value(len(values))])...)
 	}
-	return pick(values, f.Outputs)
+	return strided.Pick(values, f.Outputs)
 }
 
 // wantedOrders returns, for the values that a Transpose reads, the first such order of their axes.
@@ -46,7 +47,7 @@ func (g *graph) lowerOp(op *program.Op, args []view, wanted []int) []view {
 		return []view{result}
 	}
 	return g.remember(appendViews(op.Key(), args), func() []view {
-		if !slices.ContainsFunc(args, func(v view) bool { return v.len() == 0 }) {
+		if !slices.ContainsFunc(args, func(v view) bool { return v.Len() == 0 }) {
 			if result, ok := g.lowerCostly(op, args, wanted); ok {
 				return []view{result}
 			}
@@ -65,22 +66,11 @@ func (g *graph) lowerCheap(op *program.Op, args []view) (_ view, ok bool) {
 		return g.iota(shape, op.Axis), true
 	case program.Reshape:
 		return g.reshape(args[0], shape.Dims...), true
-	case program.Broadcast:
-		return args[0].with(args[0].broadcast(shape.Dims, op.Axes)), true
-	case program.Transpose:
-		return args[0].transposed(op.Axes), true
-	case program.Reverse:
-		x := args[0]
-		for _, axis := range op.Axes {
-			x = x.with(x.sliced(axis, x.dims[axis]-1, x.dims[axis], -1))
+	}
+	if len(args) == 1 {
+		if l, ok := args[0].After(op); ok {
+			return args[0].with(l), true
 		}
-		return x, true
-	case program.Slice:
-		x := args[0]
-		for axis, r := range op.Ranges {
-			x = x.with(x.sliced(axis, r.Start, shape.Dims[axis], r.Stride))
-		}
-		return x, true
 	}
 	if op.Code.IsElementwise() {
 		return g.elementwise(op.Code, shape.Type, args...), true
@@ -92,7 +82,7 @@ func (g *graph) lowerCheap(op *program.Op, args []view) (_ view, ok bool) {
 func (g *graph) iota(shape program.Shape, axis int) view {
 	op := &program.Op{Code: program.Iota, Results: []program.Shape{shape.Type.Of(shape.Dims[axis])}}
 	indices := g.remember(op.Key(), func() []view { return g.fallback(op, nil) })[0]
-	return indices.with(indices.broadcast(shape.Dims, []int{axis}))
+	return indices.with(indices.Broadcast(shape.Dims, []int{axis}))
 }
 
 // lowerCostly returns the result of any other operation, unless package plain has to compute it. No operand is empty.

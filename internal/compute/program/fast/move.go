@@ -3,6 +3,7 @@ package fast
 import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // cast returns aligned memory as elements of a type.
@@ -25,7 +26,7 @@ type block struct {
 }
 
 func newMover(typ program.Type, to, from layout) *mover {
-	to, from = mergeTogether(to, from)
+	to, from = strided.MergeTogether(to, from)
 	m := &mover{size: typ.Size(), to: to, from: from}
 	m.matrix.cols, m.matrix.toCol, m.matrix.fromCol = m.takeLastAxis()
 	m.matrix.rows, m.matrix.toRow, m.matrix.fromRow = m.takeLastAxis()
@@ -34,12 +35,12 @@ func newMover(typ program.Type, to, from layout) *mover {
 
 // takeLastAxis removes the last axis from both layouts, and returns its size and strides.
 func (m *mover) takeLastAxis() (size, to, from int) {
-	last := len(m.to.dims) - 1
+	last := len(m.to.Dims) - 1
 	if last < 0 {
 		return 1, 1, 1
 	}
-	size, to, from = m.to.dims[last], m.to.strides[last], m.from.strides[last]
-	m.to, m.from = m.to.permuted(firstAxes(last)), m.from.permuted(firstAxes(last))
+	size, to, from = m.to.Dims[last], m.to.Strides[last], m.from.Strides[last]
+	m.to, m.from = m.to.Permuted(firstAxes(last)), m.from.Permuted(firstAxes(last))
 	return size, to, from
 }
 
@@ -58,8 +59,8 @@ func (m *mover) move(dst []byte, to int, src []byte, from int, lo, hi int) {
 		} else if row > 0 || left < area {
 			part.rows = min(part.rows-row, left/part.cols)
 		}
-		at := to + m.to.position(index) + row*part.toRow + col*part.toCol
-		origin := from + m.from.position(index) + row*part.fromRow + col*part.fromCol
+		at := to + m.to.Position(index) + row*part.toRow + col*part.toCol
+		origin := from + m.from.Position(index) + row*part.fromRow + col*part.fromCol
 		switch {
 		case m.adds:
 			addBlock(cast[float32](dst), at, cast[float32](src), origin, &part)

@@ -135,7 +135,7 @@ func (f *filterGradient) run(w *Workspace) error {
 		return nil
 	}
 	items := ceilDiv(f.depth.Taps*f.rows, filterRowsPerItem)
-	w.shareCoarsely(f, items, kernel.ProductCost(filterRowsPerItem, f.other.len(), 1))
+	w.shareCoarsely(f, items, kernel.ProductCost(filterRowsPerItem, f.other.Len(), 1))
 	return nil
 }
 

@@ -3,6 +3,7 @@ package fast
 import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // A poolGradient is the gradient of max pooling along one or two axes, with the channels last.
@@ -13,14 +14,14 @@ type poolGradient struct {
 }
 
 func (g *graph) poolGradient(op *program.Op, x, source view) (_ view, ok bool) {
-	pool, ok := poolOf(op.Window, x.dims, source.dims)
+	pool, ok := poolOf(op.Window, x.Dims, source.Dims)
 	if !ok || op.Combiner != program.Maximum {
 		return g.disjointPoolGradient(op, x, source)
 	}
-	task := &poolGradient{pool, g.dense(x), g.dense(source), g.newTensor(program.Float32, x.len())}
+	task := &poolGradient{pool, g.dense(x), g.dense(source), g.newTensor(program.Float32, x.Len())}
 	g.addTask(task, task.result, task.x, task.source)
 	g.needRoom(imageRoom, 2*4*pool.OH*pool.OW*pool.C)
-	return task.result.as(x.dims...), true
+	return task.result.as(x.Dims...), true
 }
 
 // poolOf returns the pooling of one image, if package kernel supports the windows.
@@ -82,20 +83,20 @@ func (g *graph) disjointPoolGradient(op *program.Op, x, source view) (_ view, ok
 			return view{}, false
 		}
 	}
-	under := func(v view, tap int) view { return tapOf(v, op.Window, source.dims, tap) }
+	under := func(v view, tap int) view { return tapOf(v, op.Window, source.Dims, tap) }
 	logic := func(code program.Code, args ...view) view { return g.elementwise(code, program.Bool, args...) }
 	best := under(x, 0)
 	for tap := 1; tap < taps; tap++ {
 		best = g.elementwise(op.Combiner, program.Float32, best, under(x, tap))
 	}
-	all, zero := view{layout: rowMajor(x.dims...)}, g.full(nil, 0)
-	pieces := []piece{{zero.repeated(x.dims), all.layout}}
+	all, zero := view{layout: strided.RowMajor(x.Dims...)}, g.full(nil, 0)
+	pieces := []piece{{zero.repeated(x.Dims), all.layout}}
 	source = g.combineWithIdentity(program.Add, source)
 	for tap := range taps {
 		element := under(x, tap)
 		isBest := logic(program.Or, logic(program.Equal, element, best), logic(program.NotEqual, element, element))
-		gradient := g.elementwise(program.Select, program.Float32, isBest, source, zero.repeated(source.dims))
-		source = g.elementwise(program.Select, program.Float32, isBest, zero.repeated(source.dims), source)
+		gradient := g.elementwise(program.Select, program.Float32, isBest, source, zero.repeated(source.Dims))
+		source = g.elementwise(program.Select, program.Float32, isBest, zero.repeated(source.Dims), source)
 		pieces = append(pieces, piece{gradient, under(all, tap).layout})
 	}
 	return g.assemble(x.shape(), pieces), true

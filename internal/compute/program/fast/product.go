@@ -5,6 +5,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // A factor is an operand of a Dot with the roles of its axes.
@@ -17,14 +18,14 @@ type factor struct {
 // dot returns a product of float32. wanted lists the axes of the result in the order in which its reader would like
 // them in memory; it may be nil.
 func (g *graph) dot(x, y view, axes *program.DotAxes, wanted []int) view {
-	a := factor{x, axes.LeftBatch, program.OtherAxes(len(x.dims), axes.LeftBatch, axes.LeftSum), axes.LeftSum, 0}
-	b := factor{y, axes.RightBatch, program.OtherAxes(len(y.dims), axes.RightBatch, axes.RightSum), axes.RightSum, 0}
+	a := factor{x, axes.LeftBatch, program.OtherAxes(len(x.Dims), axes.LeftBatch, axes.LeftSum), axes.LeftSum, 0}
+	b := factor{y, axes.RightBatch, program.OtherAxes(len(y.Dims), axes.RightBatch, axes.RightSum), axes.RightSum, 0}
 	a.first, b.first = len(a.batch), len(a.batch)+len(a.free)
-	dims := slices.Concat(pick(x.dims, a.batch), pick(x.dims, a.free), pick(y.dims, b.free))
+	dims := slices.Concat(strided.Pick(x.Dims, a.batch), strided.Pick(x.Dims, a.free), strided.Pick(y.Dims, b.free))
 	if len(wanted) > 0 && a.makes(wanted[len(wanted)-1]) {
 		a, b = b, a // which no bit depends on
 	}
-	if b.width() == 1 && a.width() > 1 && !a.transposed(a.sum).isContiguous() {
+	if b.width() == 1 && a.width() > 1 && !a.transposed(a.sum).IsContiguous() {
 		a, b = b, a // so that the lanes of a register run along the longer side
 	}
 	if len(wanted) == 0 && a.isBetterOnTheRight(b) {
@@ -34,14 +35,14 @@ func (g *graph) dot(x, y view, axes *program.DotAxes, wanted []int) view {
 	right, cols := g.matrices(b, b.of.invariant && g.hoists)
 
 	batch := firstAxes(len(a.batch))
-	place := storedAs(dims, resultOrder(batch, rows, cols, wanted))
-	result := g.newTensor(program.Float32, place.len())
+	place := strided.StoredAs(dims, resultOrder(batch, rows, cols, wanted))
+	result := g.newTensor(program.Float32, place.Len())
 	stride := b.width()
-	if l := place.permuted(rows).merged(); len(l.dims) > 0 {
-		stride = l.strides[0]
+	if l := place.Permuted(rows).Merged(); len(l.Dims) > 0 {
+		stride = l.Strides[0]
 	}
-	p := &matrixProduct{m: a.width(), n: b.width(), k: product(pick(x.dims, axes.LeftSum)), a: left, b: right}
-	p.c = matrices{view: view{result, place.permuted(batch)}, stride: stride}
+	p := &matrixProduct{m: a.width(), n: b.width(), k: product(strided.Pick(x.Dims, axes.LeftSum)), a: left, b: right}
+	p.c = matrices{view: view{result, place.Permuted(batch)}, stride: stride}
 	g.addTask(p, result, left.view, right.view)
 	return view{result, place}
 }
@@ -51,8 +52,8 @@ func (g *graph) dot(x, y view, axes *program.DotAxes, wanted []int) view {
 // packs its right operand at no cost, but reads a left one at its stride unless the result is wide.
 func (f factor) isBetterOnTheRight(other factor) bool {
 	const leastTerms, wide = 256, 256
-	isAcrossSum := func(f factor) bool { return f.transposed(slices.Concat(f.sum, f.free)).isContiguous() }
-	return product(pick(f.dims, f.sum)) >= leastTerms && other.width() < wide && f.width() >= wide &&
+	isAcrossSum := func(f factor) bool { return f.transposed(slices.Concat(f.sum, f.free)).IsContiguous() }
+	return product(strided.Pick(f.Dims, f.sum)) >= leastTerms && other.width() < wide && f.width() >= wide &&
 		isAcrossSum(f) && isAcrossSum(other)
 }
 
@@ -60,7 +61,7 @@ func (f factor) isBetterOnTheRight(other factor) bool {
 func (f factor) makes(axis int) bool { return f.first <= axis && axis < f.first+len(f.free) }
 
 // width returns the number of rows or columns that the factor gives the result.
-func (f factor) width() int { return product(pick(f.dims, f.free)) }
+func (f factor) width() int { return product(strided.Pick(f.Dims, f.free)) }
 
 // resultOrder returns the order of a product's axes in memory. The columns come last, and the rows are adjacent.
 func resultOrder(batch, rows, cols, wanted []int) []int {
@@ -89,7 +90,7 @@ type matrices struct {
 // axes of the result that its free axes become, as they are merged. A factor that is reused is copied unless it is in
 // the form that Gemm prefers for its right operand.
 func (g *graph) matrices(f factor, isReused bool) (_ matrices, order []int) {
-	free := f.inMemoryOrder(f.free)
+	free := f.InMemoryOrder(f.free)
 	for _, axis := range free {
 		order = append(order, f.first+slices.Index(f.free, axis))
 	}
@@ -97,32 +98,32 @@ func (g *graph) matrices(f factor, isReused bool) (_ matrices, order []int) {
 		return m, order
 	}
 	axes := slices.Concat(f.batch, free, f.sum)
-	if l := f.permuted(free).merged(); isReused || len(l.dims) > 0 && l.strides[len(l.dims)-1] == 1 {
+	if l := f.Permuted(free).Merged(); isReused || len(l.Dims) > 0 && l.Strides[len(l.Dims)-1] == 1 {
 		axes = slices.Concat(f.batch, f.sum, free)
 	}
-	isShared := func(axis int) bool { return slices.Contains(f.batch, axis) && !f.variesAlong(axis) }
+	isShared := func(axis int) bool { return slices.Contains(f.batch, axis) && !f.VariesAlong(axis) }
 	axes = slices.DeleteFunc(axes, isShared)
 	copied := g.dense(f.transposed(axes))
-	m, _ := asMatrices(copied.with(copied.broadcast(f.dims, axes)), f.batch, free, f.sum)
+	m, _ := asMatrices(copied.with(copied.Broadcast(f.Dims, axes)), f.batch, free, f.sum)
 	return m, order
 }
 
 func asMatrices(v view, batch, free, sum []int) (m matrices, ok bool) {
-	across, along := v.permuted(free).merged(), v.permuted(sum).merged()
-	if len(across.dims) > 1 || len(along.dims) > 1 {
+	across, along := v.Permuted(free).Merged(), v.Permuted(sum).Merged()
+	if len(across.Dims) > 1 || len(along.Dims) > 1 {
 		return matrices{}, false
 	}
 	m.view = v.transposed(batch)
-	m.alongSum = len(along.dims) == 1 && along.isContiguous()
+	m.alongSum = len(along.Dims) == 1 && along.IsContiguous()
 	inner, outer := across, along
-	if m.alongSum || len(along.dims) == 0 && !across.isContiguous() {
+	if m.alongSum || len(along.Dims) == 0 && !across.IsContiguous() {
 		inner, outer, m.alongSum = along, across, true
 	}
-	m.stride = inner.len()
-	if len(outer.dims) > 0 {
-		m.stride = outer.strides[0]
+	m.stride = inner.Len()
+	if len(outer.Dims) > 0 {
+		m.stride = outer.Strides[0]
 	}
-	return m, inner.isContiguous() && m.stride >= inner.len()
+	return m, inner.IsContiguous() && m.stride >= inner.Len()
 }
 
 // from returns the elements of a matrix, from an index along its free axes and one along its contracted axes on.
@@ -130,7 +131,7 @@ func (m *matrices) from(w *Workspace, matrix, free, sum int) []float32 {
 	if !m.alongSum {
 		free, sum = sum, free
 	}
-	return w.floats(m.of)[m.position(matrix)+free*m.stride+sum:]
+	return w.floats(m.of)[m.Position(matrix)+free*m.stride+sum:]
 }
 
 // A matrixProduct computes c[m,n] = a[m,k]·b[k,n] for each matrix of a batch. Its items are strips of c: of rows if
@@ -155,14 +156,14 @@ func (p *matrixProduct) strips() int {
 func (p *matrixProduct) run(w *Workspace) error {
 	const callCost = 4000
 	strips, cost := p.strips(), kernel.ProductCost(p.m, max(p.n, 8), p.k)+callCost
-	if p.c.len() == 1 {
+	if p.c.Len() == 1 {
 		if threads := w.threads(cost); threads > 1 && strips < partsPerThread*threads {
 			w.patches = threads
 			w.share(productPatches{p}, threads, cost/kernel.Cost(threads))
 			return nil
 		}
 	}
-	w.share(p, p.c.len()*strips, cost/kernel.Cost(strips))
+	w.share(p, p.c.Len()*strips, cost/kernel.Cost(strips))
 	return nil
 }
 
@@ -195,7 +196,7 @@ func (p *matrixProduct) compute(w *Workspace, s *kernel.Scratch, lo, hi int) {
 // patch computes rows i0 to i1 and columns j0 to j1 of one matrix. It cuts long sums, in order to notice a stop.
 func (p *matrixProduct) patch(w *Workspace, s *kernel.Scratch, matrix, i0, i1, j0, j1 int) {
 	m, n := i1-i0, j1-j0
-	c := w.floats(p.c.of)[p.c.position(matrix)+i0*p.c.stride+j0:]
+	c := w.floats(p.c.of)[p.c.Position(matrix)+i0*p.c.stride+j0:]
 	some := int(max(2*checkCost/kernel.ProductCost(m, n, 1), 1))
 	for k := 0; k < p.k && (k == 0 || !w.stopped()); k += some {
 		a, b := p.a.from(w, matrix, i0, k), p.b.from(w, matrix, j0, k)

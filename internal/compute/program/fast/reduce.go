@@ -6,6 +6,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // A fold is the part of a reduction that runs in a loop. It reduces [outer, terms, width] to [outer, blocks, width].
@@ -90,20 +91,20 @@ func (g *graph) reduce(combiner program.Code, x view, axes []int) view {
 		negated := g.elementwise(program.Negate, program.Float32, x)
 		return g.elementwise(program.Negate, program.Float32, g.reduce(program.Maximum, negated, axes))
 	}
-	kept := program.OtherAxes(len(x.dims), axes)
-	isTrivial := func(axis int) bool { return x.dims[axis] == 1 }
+	kept := program.OtherAxes(len(x.Dims), axes)
+	isTrivial := func(axis int) bool { return x.Dims[axis] == 1 }
 	reduced := slices.DeleteFunc(slices.Clone(axes), isTrivial)
 	if len(reduced) == 0 {
 		return g.combineWithIdentity(combiner, x.transposed(kept))
 	}
 	outer, inner := splitKeptAxes(x.layout, slices.DeleteFunc(slices.Clone(kept), isTrivial), reduced)
-	f := &fold{terms: product(pick(x.dims, reduced)), width: product(pick(x.dims, inner)), block: plain.ColumnBlock}
+	f := &fold{terms: x.Permuted(reduced).Len(), width: x.Permuted(inner).Len(), block: plain.ColumnBlock}
 	f.isMax = combiner == program.Maximum
 	if f.isOfRows() {
 		f.block = plain.RowBlock
 	}
 	result := g.foldAll(f, x.transposed(slices.Concat(outer, reduced, inner)))
-	return view{result, storedAs(x.dims, slices.Concat(outer, inner)).permuted(kept)}
+	return view{result, strided.StoredAs(x.Dims, slices.Concat(outer, inner)).Permuted(kept)}
 }
 
 // combineWithIdentity returns a sum or maximum of one term. It differs from that term only for a sum of -0.
@@ -111,18 +112,18 @@ func (g *graph) combineWithIdentity(combiner program.Code, x view) view {
 	if combiner != program.Add {
 		return x
 	}
-	return g.elementwise(program.Add, x.of.typ, x, g.zero(x.of.typ).repeated(x.dims))
+	return g.elementwise(program.Add, x.of.typ, x, g.zero(x.of.typ).repeated(x.Dims))
 }
 
 // splitKeptAxes returns the kept axes that a fold visits outside and inside the reduced ones. Whether there are inner
 // axes decides the order of a sum. Within that rule, the axes follow the memory.
 func splitKeptAxes(x layout, kept, reduced []int) (outer, inner []int) {
-	order := x.inMemoryOrder(kept)
+	order := x.InMemoryOrder(kept)
 	if len(kept) == 0 || kept[len(kept)-1] < reduced[len(reduced)-1] {
 		return order, nil
 	}
 	split := 0
-	for split < len(order)-1 && x.strides[order[split]] > x.strides[reduced[0]] {
+	for split < len(order)-1 && x.Strides[order[split]] > x.Strides[reduced[0]] {
 		split++
 	}
 	return order[:split], order[split:]
@@ -130,9 +131,9 @@ func splitKeptAxes(x layout, kept, reduced []int) (outer, inner []int) {
 
 // foldAll returns the whole reduction of x, whose elements are in the order of the fold.
 func (g *graph) foldAll(f *fold, x view) *tensor {
-	outer := x.len() / (f.terms * f.width)
+	outer := x.Len() / (f.terms * f.width)
 	partial := g.newTensor(program.Float32, outer*f.blocks()*f.width)
-	g.add(&node{fold: f, args: []view{x.with(x.merged())}, results: []*tensor{partial}})
+	g.add(&node{fold: f, args: []view{x.with(x.Merged())}, results: []*tensor{partial}})
 	if f.blocks() == 1 {
 		return partial
 	}

@@ -35,7 +35,7 @@ func vectorFuncOf(n *node) (vectorFunc, scalarSet) {
 	}
 	f := form{code: n.code, from: n.args[len(n.args)-1].of.typ, to: n.results[0].typ}
 	for i, arg := range n.args {
-		if arg.isUniform() && arg.len() > 1 {
+		if arg.IsUniform() && arg.Len() > 1 {
 			f.scalars |= 1 << i
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
 // maxTaps is the size of the largest window that becomes element-wise operations for each of its taps.
@@ -44,7 +45,7 @@ func (g *graph) reduceWindow(op *program.Op, x view) (_ view, ok bool) {
 	for axis := range window {
 		win := &window[axis]
 		if win.Size > 1 && win.Size == win.InputDilation && win.Dilation == 1 {
-			if !isModest([]int{x.len(), win.Size}, product(dims)) {
+			if !isModest([]int{x.Len(), win.Size}, product(dims)) {
 				return view{}, false
 			}
 			// Each window has one element, as in the gradient of an average pooling.
@@ -52,10 +53,10 @@ func (g *graph) reduceWindow(op *program.Op, x view) (_ view, ok bool) {
 			win.Low, win.Size, win.InputDilation = win.Low-win.Size+1, 1, 1
 		}
 		sizes[axis], spans[axis] = win.Size, (dims[axis]-1)*win.Stride+(win.Size-1)*win.Dilation+1
-		high := spans[axis] - win.Low - (x.dims[axis]-1)*win.InputDilation - 1
+		high := spans[axis] - win.Low - (x.Dims[axis]-1)*win.InputDilation - 1
 		padding[axis] = program.Padding{Low: win.Low, High: high, Interior: win.InputDilation - 1}
 	}
-	if !isModest(spans, x.len(), product(dims)) || !hasAtMost(slices.Concat(dims, sizes), min(1<<40, math.MaxInt)) {
+	if !isModest(spans, x.Len(), product(dims)) || !hasAtMost(slices.Concat(dims, sizes), min(1<<40, math.MaxInt)) {
 		return view{}, false
 	}
 	padded := g.pad(x, g.full(nil, float32(identity)), padding)
@@ -99,8 +100,8 @@ func (g *graph) withoutPadding(x view, window []program.Window, identity float32
 
 // repeatEach returns x with each element repeated n times along an axis.
 func (g *graph) repeatEach(x view, axis, n int) view {
-	dims := slices.Insert(slices.Clone(x.dims), axis+1, n)
-	repeated := x.with(x.broadcast(dims, program.OtherAxes(len(dims), []int{axis + 1})))
+	dims := slices.Insert(slices.Clone(x.Dims), axis+1, n)
+	repeated := x.with(x.Broadcast(dims, program.OtherAxes(len(dims), []int{axis + 1})))
 	return g.reshape(repeated, slices.Concat(dims[:axis], []int{dims[axis] * n}, dims[axis+2:])...)
 }
 
@@ -110,9 +111,9 @@ func (g *graph) foldWindows(combiner program.Code, padded view, window []program
 	var taps []int
 	for axis, win := range window {
 		if win.Size > 1 {
-			taps, inner = append(taps, len(all.dims)), axis+1
-			all.dims = append(slices.Clip(all.dims), win.Size)
-			all.strides = append(slices.Clip(all.strides), padded.strides[axis]*win.Dilation)
+			taps, inner = append(taps, len(all.Dims)), axis+1
+			all.Dims = append(slices.Clip(all.Dims), win.Size)
+			all.Strides = append(slices.Clip(all.Strides), padded.Strides[axis]*win.Dilation)
 		}
 	}
 	if combiner != program.Add {
@@ -122,7 +123,7 @@ func (g *graph) foldWindows(combiner program.Code, padded view, window []program
 	if product(dims[inner:]) == 1 {
 		inner = 0
 	}
-	terms, kept := product(pick(all.dims, taps)), firstAxes(rank)
+	terms, kept := product(strided.Pick(all.Dims, taps)), firstAxes(rank)
 	f := &fold{terms: terms, block: terms, width: product(dims[inner:])}
 	if f.isOfRows() {
 		return view{}, false
@@ -133,7 +134,7 @@ func (g *graph) foldWindows(combiner program.Code, padded view, window []program
 // tapOf returns the elements of a padded array that lie under one tap of each window. Taps count in row-major order.
 func tapOf(padded view, window []program.Window, dims []int, tap int) view {
 	for axis, win := range slices.Backward(window) {
-		padded.layout = padded.sliced(axis, tap%win.Size*win.Dilation, dims[axis], win.Stride)
+		padded.layout = padded.Sliced(axis, tap%win.Size*win.Dilation, dims[axis], win.Stride)
 		tap /= win.Size
 	}
 	return padded

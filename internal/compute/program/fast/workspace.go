@@ -117,7 +117,7 @@ func (w *Workspace) bytes(t *tensor) []byte {
 func (w *Workspace) floats(t *tensor) []float32 { return cast[float32](w.bytes(t)) }
 
 // contiguous returns the elements of a contiguous view of float32.
-func (w *Workspace) contiguous(v *view) []float32 { return w.floats(v.of)[v.offset:][:v.len()] }
+func (w *Workspace) contiguous(v *view) []float32 { return w.floats(v.of)[v.Offset:][:v.Len()] }
 
 // index returns an element of a tensor of integers or Bool, limited to the range of int32.
 func (w *Workspace) index(t *tensor, at int) int {
