@@ -108,9 +108,6 @@ func NextAttempt(t *Task, s *State) *Attempt {
 	}
 	switch a.Kind {
 	case Update:
-		if r, ok := t.scheme.(*rounds); ok {
-			a.round = r.start(t, s)
-		}
 		a.setExponents(t, exponents{s.GradExps, s.TrainExps})
 	case Evaluate:
 		if a.ScoresPeriod = t.HasPeriods(); a.ScoresPeriod {
@@ -141,6 +138,9 @@ func Bind(t *Task, s *State, a *Attempt) error {
 	}
 	if t.Feed.Calls {
 		a.stepInEpoch = s.Step - s.lastEpochEnd()
+	}
+	if a.Kind == Update {
+		t.scheme.bind(t, s, a)
 	}
 	return t.trainer.bind(t, s, a)
 }
@@ -189,10 +189,8 @@ func (a *Attempt) retryLarger(vd *Verdict) *Attempt {
 // of a job with sync.
 func Microbatches(t *Task, a *Attempt) int {
 	switch {
-	case a.Fed != nil && a.Kind == Update && t.hasRounds():
-		return min(t.pooledBatches(), len(FedMicrobatches(t, a)))
 	case a.Fed != nil:
-		return len(FedMicrobatches(t, a))
+		return min(len(FedMicrobatches(t, a)), t.scheme.turn(t, a))
 	case a.Kind == Update:
 		return UpdateUnits(t, a.Step)
 	case a.Kind == Evaluate && t.HasPeriods():
@@ -243,7 +241,7 @@ func (a *Attempt) extraSpotChecks(t *Task, r shard.Range) (mbs []int) {
 
 // computes reports whether a share includes the entry mb of SpotChecks.
 func (a *Attempt) computes(t *Task, share shard.Range, mb int) bool {
-	mb = t.unitOf(a, mb)
+	mb %= t.scheme.turn(t, a)
 	for i := share.Lo; i < share.Hi; i++ {
 		r := shard.Range{Lo: a.Unit(i), Hi: a.Unit(i) + 1}
 		if a.Kind == Update && !a.Dispute.aboutVirtualWorker() {
@@ -282,7 +280,7 @@ func (a *Attempt) worstOverflow(t *Task, hs []header) *Dispute {
 		excess := a.excess(&hs[rank])
 		worse := worst == nil || excess > most || excess == most && c.Microbatch < worst.Microbatch
 		if reported && len(hs) > 1 && worse {
-			worst, most = &Dispute{a.Kind, c.Microbatch, t.hasVirtualWorkers(a), []claim{c}, a.exchanged}, excess
+			worst, most = &Dispute{a.Kind, c.Microbatch, t.scheme.hasVirtualWorkers(a), []claim{c}, a.exchanged}, excess
 		}
 	}
 	return worst

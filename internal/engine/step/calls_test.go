@@ -52,7 +52,7 @@ func finishCall(t *testing.T, r *Solo, c call) (losses []report.Number) {
 	t.Helper()
 	first := r.state.Feed.Batches
 	for done := 0; done < c.batches; {
-		done += r.task.pooledBatches()
+		done += r.task.scheme.batches()
 		losses = append(losses, must(LogsAfter(t.Context(), r, first+uint64(done)))(t)[0])
 	}
 	if logs := must(LogsAfter(t.Context(), r, first+uint64(c.batches)+1))(t); c.evaluates {

@@ -22,7 +22,7 @@ import (
 // hasCosts reports whether the headers of a kind of attempt have costs.
 func (t *Task) hasCosts(k Kind) bool {
 	isUneven := k == Update && t.Trained != nil && t.Backbone == nil && t.Trained.SkipsPadding()
-	return isUneven && !t.hasRounds() && t.Plan.Shards == nil && !t.Feed.Training && !t.isPooled()
+	return isUneven && t.scheme.updatesEveryStep() && t.Plan.Shards == nil && !t.Feed.Training
 }
 
 // costs holds the cost of each of some consecutive units: the mean number of tokens of a sample, in sixteenths. 0 means

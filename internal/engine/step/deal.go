@@ -16,7 +16,8 @@ import (
 
 // dealsShares reports whether the shares of a round are dealt. With shards, that would make every node read all data.
 func (t *Task) dealsShares() bool {
-	return t.hasRounds() && !t.isPooled() && t.Plan.Shards == nil && !numerics.UndealtShards.In(t.Job.Numerics) &&
+	_, hasShares := t.scheme.stepping.(*rounds)
+	return hasShares && t.Plan.Shards == nil && !numerics.UndealtShards.In(t.Job.Numerics) &&
 		t.Backbone == nil && t.Trained.SkipsPadding()
 }
 

@@ -157,15 +157,8 @@ func (p *devicePasses) finishShare(e *Engine, a *Attempt) error {
 
 // summing returns how a device adds the gradients of the rank's share.
 func (e *Engine) summing(a *Attempt) *traced.Summing {
-	t := e.task
 	s := &traced.Summing{Exponents: a.GradExps, Bits: e.grad.Bits(), Totals: e.grad.Memory()}
-	if t.hasVirtualWorkers(a) {
-		s.QuantizedBits = t.Job.Sync.Precision()
-		for place := e.share.Lo; place < e.share.Hi; place++ {
-			s.Noise = append(s.Noise, t.noise(a, a.Unit(place)))
-		}
-		s.Noise = append(s.Noise, t.noise(a, ofMean))
-	}
+	s.QuantizedBits, s.Noise = e.task.scheme.quantizationOf(e.task, a, e.share)
 	return s
 }
 
@@ -184,18 +177,13 @@ func (e *Engine) adoptSum(a *Attempt, report *device.Report) {
 // finishUnit records the results of a unit, which has a row of the device's terms. Its gradient reaches the host only
 // if other ranks compare its digest.
 func (p *devicePasses) finishUnit(w *worker, row, unit int) error {
-	a, t, own := w.attempt, w.task, &p.byWorker[w.index]
+	a, own := w.attempt, &p.byWorker[w.index]
 	own.trailer = p.passes.Units[row].AppendTrailer(own.trailer[:0])
 	if a.Kind == Update && (w.excess > 0 || slices.Contains(a.SpotChecks, unit)) {
 		if err := p.passes.ReadGradient(row, w.grads); err != nil {
 			return err
 		}
-		if t.hasVirtualWorkers(a) {
-			w.virtual.hash = sampleHash{}
-			p.hashResults(w, &w.virtual.hash)
-			copy(w.virtual.result, w.grads)
-			t.quantize(w.virtual.result, 0, t.noise(a, unit))
-		}
+		w.repeatContribution(unit)
 	}
 	if w.lockstep.record != nil {
 		w.noteParts()

@@ -41,7 +41,8 @@
 //	tokenmean.go, sparse.go                 the loss of padded sequences; the gradients of large dense embeddings
 //	masked_mean.go                          the masked losses of Keras
 //	tables.go, table_*.go                   embeddings with sparse: true: their sums, updates and checksums
-//	scheme.go, virtualworker.go             units of work; those of a job with sync
+//	scheme.go, batching.go, stepping.go     units of work: their microbatches, and what they compute from these
+//	virtualworker.go, quantization.go       the units of a job with sync; how their results are rounded
 //	pooled.go, pooled_rounds.go             updates that pool the batches of several steps
 //	rounds.go, moments.go, deal.go          local steps and the outer step; equal numbers of tokens in a round
 //	engine.go, pool.go, parallel.go         the share of a rank, on several threads

@@ -51,7 +51,7 @@ func NewDrillOf(grads [][]float32, world, threads int) *Drill {
 }
 
 func newDrill(grads [][]float32, mean []float32, world, threads int) *Drill {
-	t := &Task{trainer: &layerTrainer{scheme: exactSteps{}}, scalarNames: []string{"loss", "accuracy"}}
+	t := &Task{trainer: &layerTrainer{stepping: gradientStep{}}, scalarNames: []string{"loss", "accuracy"}}
 	for lo := 0; lo < len(mean); lo += drillTensor {
 		t.windows = append(t.windows, exact.Window{Lo: lo, Hi: min(lo+drillTensor, len(mean))})
 	}

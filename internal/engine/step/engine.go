@@ -128,7 +128,7 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 	if !a.noGradients {
 		e.rows = newRowSums(t)
 	}
-	if t.Job.Sync != nil {
+	if !t.scheme.sumsInPlace() {
 		e.Sums()
 	}
 	e.locks = make([]sync.Mutex, e.grad.Blocks())
@@ -305,7 +305,7 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 func (e *Engine) resetSum(a *Attempt, microbatches int, open bool) {
 	wasDirect, wasShort := e.grad.Direct(), e.grad.Short()
 	switch {
-	case a.Alone && !e.task.hasVirtualWorkers(a) &&
+	case a.Alone && e.task.scheme.sumsInPlace() &&
 		e.grad.ResetDirect(a.GradExps, microbatches, e.task.scheme.divisor(e.task, a), e.workers[0].grads):
 	case microbatches == 1 && open && e.mean != nil:
 		e.grad.ResetShort(a.GradExps, e.mean)
@@ -368,8 +368,8 @@ func (e *Engine) collect(ctx context.Context, a *Attempt, parallel ParallelFor) 
 	switch {
 	case a.Kind == Update && e.grad.Direct():
 		c.Mean = e.grad.Mean()
-	case c.Mean == nil, a.Alone && e.task.Job.Sync == nil: // no all-reduce has begun to use e.mean, whose pages stay untouched
-		c.Mean = first.grads
+	case c.Mean == nil, a.Alone && e.task.scheme.sumsInPlace():
+		c.Mean = first.grads // no all-reduce has begun to use e.mean, whose pages stay untouched
 	}
 	for _, w := range e.workers {
 		c.found.add(w.found)

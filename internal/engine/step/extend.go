@@ -121,5 +121,5 @@ func (t *Task) checkReaches(s *State) error {
 			return &PastEndError{done, epoch, early}
 		}
 	}
-	return t.checkBetweenUpdates(s.Step)
+	return t.scheme.checkBetweenUpdates(t, s.Step)
 }

@@ -114,7 +114,7 @@ func (t *Task) mostBatches(a *Attempt) int {
 	if a.Kind == Update {
 		return int(UpdateSteps(t, a.Step))
 	}
-	return t.pooledBatches()
+	return t.scheme.batches()
 }
 
 // bindBatches completes an attempt that has all its batches.
@@ -126,9 +126,6 @@ func (t *Task) bindBatches(s *State, a *Attempt) error {
 	a.Fed = batches.Pool(labels)
 	if err := CheckLabel(t, a); err != nil {
 		return err
-	}
-	if a.round != nil {
-		a.round.rates = t.fedRates(s, labels)
 	}
 	return Bind(t, s, a)
 }

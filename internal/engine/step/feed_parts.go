@@ -44,14 +44,10 @@ func (t *Task) readsWholeBatches() bool { return t.Model.WeighedOutputs() > 0 }
 // Forecast says what a rank will need from the [NextBatch] of an attempt on, given its share of [MostUnits].
 func Forecast(t *Task, a *Attempt, share shard.Range) batches.Forecast {
 	f := batches.Forecast{Lo: share.Lo, Hi: share.Hi, Units: MostUnits(t)}
-	f.Ahead = max(2*t.pooledBatches(), int(UpdateSteps(t, a.Step))) // two updates, or one round
-	switch {
-	case t.isPooled():
-		f.Place = len(a.fed) % f.Units
-	case t.readsWholeBatches() && share.Len() > 0:
-		f.Lo, f.Hi, f.UnitSamples = 0, f.Units, t.Plan.Micro
-	default:
-		f.UnitSamples = t.Plan.Micro
+	f.Ahead = max(2*t.scheme.batches(), int(UpdateSteps(t, a.Step))) // two updates, or one round
+	f.Place, f.UnitSamples = t.scheme.locate(t, len(a.fed))
+	if f.UnitSamples > 0 && t.readsWholeBatches() && share.Len() > 0 { // the units divide each batch
+		f.Lo, f.Hi = 0, f.Units
 	}
 	return f
 }

@@ -21,7 +21,7 @@ type fusion struct{ microbatches, tokens int }
 
 // fusion returns the limits that suit the updates of the task, if there is enough memory.
 func (t *Task) fusion() fusion {
-	if !t.Trained.Fuses() || !t.unitsAreMicrobatches() {
+	if !t.Trained.Fuses() || !t.scheme.unitsAreMicrobatches(t) {
 		return fusion{}
 	}
 	return t.fusionOf(MostUnits(t))
@@ -43,12 +43,6 @@ func (t *Task) fusionOf(microbatches int) fusion {
 		return fusion{}
 	}
 	return fusion{most, min(most*long, max(fusedTokens, long))}
-}
-
-// unitsAreMicrobatches reports whether no unit of an update has more than one microbatch.
-func (t *Task) unitsAreMicrobatches() bool {
-	s := t.Job.Sync
-	return s == nil || t.hasBatchWorkers() || s.LocalSteps <= 1 && s.VirtualWorkers == t.Plan.MaxMicrobatches()
 }
 
 // passShape returns the samples and the mean length that a workspace is planned for, as in nn.Model.NewLimitedWorkspace.
@@ -171,12 +165,7 @@ func (w *worker) join(slots []*slot) {
 func (w *worker) deliver(units []int, lo, hi int) {
 	for k, unit := range units {
 		w.slot = w.slots[k]
-		if w.virtual == nil {
-			w.gradReady(lo, w.grads[lo:hi])
-			continue
-		}
-		w.injectFault(lo, w.grads[lo:hi])
-		w.contribute(unit, lo, hi, w.grads)
+		w.contributeGradient(unit, lo, hi)
 	}
 }
 

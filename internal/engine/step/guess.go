@@ -13,12 +13,7 @@ import (
 // that the attempt has seen. Guesses never enter the state. The constants are part of the numerics version.
 const (
 	guessedExponent = 10 // of gradients, changes of weights, losses and metrics
-	guessedMoment   = 6  // of the sums of second moments: enough for gradients with a norm of 100, with the default beta_2
 	fewestBits      = 20 // that a guess must leave of the largest value
-
-	// Second moments start at zero, and can outgrow the usual headroom from one round to the next.
-	earlySteps    = rampSteps * shortestRound
-	earlyHeadroom = 8
 )
 
 // GuessesExponents reports whether the first update and the first validation usually need only one attempt.
@@ -35,20 +30,19 @@ func (a *Attempt) setExponents(t *Task, state exponents) {
 	}
 	a.unguessed = state
 	for i, e := range state.grad {
-		switch {
-		case e == exact.MinExponent && a.round != nil && i >= len(t.Trained.Tensors()):
-			a.GradExps[i] = guessedMoment
-		case e == exact.MinExponent:
-			a.GradExps[i] = guessedExponent
-		case a.round != nil && a.Step < earlySteps*uint64(t.pooledBatches()):
-			a.GradExps[i] = min(e+earlyHeadroom, exact.NonFinite)
-		}
+		a.GradExps[i] = t.scheme.firstExponent(t, a, i, e)
 	}
 	for i, e := range state.scalar {
-		if e == exact.MinExponent {
-			a.ScalarExps[i] = guessedExponent
-		}
+		a.ScalarExps[i] = guessed(e, guessedExponent)
 	}
+}
+
+// guessed returns an exponent of the state, or a guess if its sum has had only zeros.
+func guessed(ofState, guess int16) int16 {
+	if ofState == exact.MinExponent {
+		return guess
+	}
+	return ofState
 }
 
 // guessedTooLarge reports whether a guess has cost too much precision. Gradients are judged by the largest of all tensors, because that of

@@ -9,7 +9,6 @@ import (
 
 	"github.com/dlnode/dlnode/allreduce"
 	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 )
 
@@ -227,16 +226,7 @@ func PrepareAllReduce(t *Task, op *allreduce.Op, a *Attempt, s Sums) {
 		return
 	}
 	prepareMean(t, op, a, s, t.scheme.divisor(t, a))
-	if !t.hasVirtualWorkers(a) {
-		return
-	}
-	mean, noise := op.Finish, t.noise(a, ofMean)
-	op.Align = kernel.QuantizeBlock
-	op.Finish = func(lo, hi int, total []float64, headers [][]byte, out []float32) uint64 {
-		sum := mean(lo, hi, total, headers, out)
-		t.quantize(out, lo, noise)
-		return sum
-	}
+	t.scheme.quantizeMean(t, a, op)
 }
 
 // prepareMean makes op sum s.Grad and divide the total. If the engine has already computed the mean into s.Mean, the op does nothing.

@@ -235,11 +235,7 @@ func (j *judge) listMicrobatches(share shard.Range) (all []microbatch) {
 			all = append(all, a.microbatch(a.Unit(place)))
 			continue
 		}
-		steps := []localStep{{step: a.Step, share: t.scheme.share(t, a.Step, a.Unit(place))}}
-		if a.round != nil {
-			steps = t.localStepsOf(a, deal{}, a.Unit(place))
-		}
-		for _, s := range steps {
+		for _, s := range t.scheme.localStepsOf(t, a, deal{}, a.Unit(place)) {
 			for mb := s.share.Lo; mb < s.share.Hi; mb++ {
 				all = append(all, microbatch{kind: Update, step: s.step, index: mb})
 			}
@@ -254,7 +250,7 @@ func (j *judge) compareSpotChecks() {
 	byMicrobatch := map[int][]claim{}
 	for rank := range hs {
 		claims := hs[rank].claims(rank)
-		if _, reported := hs[rank].overflowClaim(rank); reported && (a.Kind != Update || t.hasVirtualWorkers(a)) {
+		if _, reported := hs[rank].overflowClaim(rank); reported && (a.Kind != Update || t.scheme.hasVirtualWorkers(a)) {
 			claims = claims[1:] // the others refer to the previous step, or to single microbatches
 		}
 		for _, c := range claims {

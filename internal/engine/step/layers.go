@@ -2,7 +2,6 @@ package step
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
@@ -15,21 +14,12 @@ import (
 )
 
 // layerTrainer is the trainer of a job with layers. A pass runs Task.Trained forward and backward, its losses and
-// metrics are fixed-point sums, and the scheme gives the mean to an optimizer.
+// metrics are fixed-point sums, and the stepping gives the mean to an optimizer.
 //
 // Its longer methods are in the files of their subjects, such as allotment.go and weights.go.
 type layerTrainer struct {
-	scheme    layerScheme
+	stepping  layerStepping
 	exchanges []exchangeSize // of the layers in an update
-}
-
-// A layerScheme is a scheme that also defines how its mean changes the parameters of layers.
-type layerScheme interface {
-	scheme
-	// apply updates the parameters and the optimizer state. It overwrites mean.
-	apply(t *Task, s *State, a *Attempt, mean []float32, parallel ParallelFor)
-	// slots returns the names of the vectors of the optimizer state.
-	slots(t *Task) []string
 }
 
 // useLayers is setTrainer for a job with layers.
@@ -41,6 +31,7 @@ func (t *Task) useLayers() (err error) {
 		t.messages.exchangedBytes += 8 * int64(length)
 	}
 	t.messages.exchanges, t.messages.usualExchanges = l.exchanges, len(l.exchanges)
+	var weights []exact.Window
 	end := 0
 	for _, w := range t.Trained.Tensors() {
 		start := end
@@ -48,42 +39,19 @@ func (t *Task) useLayers() (err error) {
 			end += w.Len
 		}
 		t.windows = append(t.windows, exact.Window{Lo: start, Hi: end})
-		t.isQuantized = append(t.isQuantized, w.Use == nn.Weight)
+		if w.Use == nn.Weight {
+			weights = append(weights, exact.Window{Lo: start, Hi: end})
+		}
 	}
 	if err := t.checkAttachedLen(); err != nil {
 		return err
 	}
-	if l.scheme, err = t.chooseScheme(); err != nil {
+	if l.stepping, err = newLayerStepping(t); err != nil {
 		return err
 	}
-	t.scheme = l.scheme
-	if r, inRounds := l.scheme.(*rounds); inRounds {
-		t.windows = append(t.windows, r.moments.windows()...)
-	}
+	t.scheme = newScheme(t.Job, l.stepping, weights)
+	t.windows = append(t.windows, l.stepping.furtherWindows()...)
 	return nil
-}
-
-// chooseScheme returns the scheme that the job's sync asks for.
-func (t *Task) chooseScheme() (layerScheme, error) {
-	switch s := t.Job.Sync; {
-	case s == nil:
-		return exactSteps{}, nil
-	case t.hasBatchWorkers(), s.LocalSteps <= 1 && s.VirtualWorkers == t.Job.Batch.Microbatches():
-		return quantizedSteps{}, nil // the default, which suits a set smaller than a batch too
-	case t.isPooled(): // its virtual workers take whole batches
-	case s.VirtualWorkers < 1 || s.VirtualWorkers > t.Plan.MaxMicrobatches():
-		const text = "got %d, but with %d training samples a step has only %d microbatches " +
-			"(use 1 to %[3]d, or reduce batch.microbatch)"
-		err := fmt.Errorf(text, s.VirtualWorkers, t.Plan.N, t.Plan.MaxMicrobatches())
-		return nil, t.Job.Blame("sync.virtual_workers", err)
-	case s.LocalSteps <= 1:
-		return quantizedSteps{}, nil
-	}
-	r, err := newRounds(t)
-	if err != nil {
-		return nil, t.Job.Blame("sync.local_steps", err)
-	}
-	return r, nil
 }
 
 func (*layerTrainer) prepare(*batches.Batch) {}
@@ -128,7 +96,7 @@ func (*layerTrainer) carriedLen(*Attempt) int { return 0 }
 func (l *layerTrainer) update(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	t.addToEpoch(s, a, vd)
 	t.weighShortUpdate(s, a, mean)
-	l.scheme.apply(t, s, a, mean.Dense, parallel)
+	l.stepping.apply(t, s, a, mean.Dense, parallel)
 	t.updateTables(s, a, mean.Tables, parallel)
 	exact.Commit(s.TrainExps, vd.scalar)
 }
@@ -145,14 +113,12 @@ func (*layerTrainer) test(t *Task, s *State, a *Attempt, vd *Verdict, _ Gradient
 }
 
 func (l *layerTrainer) slotShape(t *Task) (vectors, length int) {
-	return len(l.scheme.slots(t)), t.Trained.NumDenseParams()
+	return len(l.stepping.slots(t)), t.Trained.NumDenseParams()
 }
 
 func (l *layerTrainer) initState(t *Task, s *State) {
 	s.Running = make([]report.Number, t.numSums(Update))
-	if _, inRounds := l.scheme.(*rounds); inRounds {
-		s.watchedSlots = []int{secondMoment}
-	}
+	s.watchedSlots = l.stepping.watchedSlots()
 }
 
 func (*layerTrainer) checkMeta(*Task, *Meta) error { return nil }
@@ -204,17 +170,7 @@ func (*layerTrainer) shareBytes(t *Task, units, _ int) (least, most int64) {
 
 func (*layerTrainer) summary(t *Task) string { return t.Model.Table() }
 
-func (l *layerTrainer) describeWindow(t *Task, i int) string {
-	tensors := t.Trained.Tensors()
-	r, inRounds := l.scheme.(*rounds)
-	switch {
-	case !inRounds:
-		return "gradient of " + tensors[i].Name
-	case i < len(tensors):
-		return "change of " + tensors[i].Name
-	}
-	return "second moment of " + r.moments[i-len(tensors)].Name
-}
+func (l *layerTrainer) describeWindow(t *Task, i int) string { return l.stepping.describeWindow(t, i) }
 
 func (*layerTrainer) nonfiniteRemedy() string {
 	return "lower the learning rate (clip_norm and on_nonfinite: skip help only with rare spikes)"

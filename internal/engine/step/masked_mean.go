@@ -29,7 +29,7 @@ func (s *samples) setMeanSteps(mb microbatch) error {
 	m := &s.masked
 	m.bySample = m.bySample[:0]
 	for _, i := range s.indices {
-		batch := microbatch{kind: mb.kind, step: s.task.inPlan(mb).step, index: 0, fed: mb.fed}
+		batch := microbatch{kind: mb.kind, step: s.task.scheme.inPlan(mb).step, index: 0, fed: mb.fed}
 		if mb.kind == Evaluate && mb.fed == nil {
 			batch.index = i / s.task.Job.Batch.Global
 		}

@@ -196,7 +196,7 @@ func (t *Task) besideWorkers(nodes int) (loading, training int64) {
 			m.Copy + min(m.Copy, m.Mean) + // for a learner: the state, and one log entry
 			t.exchangedRowBytes(nodes)
 		return loading, max(loading, m.Total(0)+cluster)
-	case t.Job.Sync != nil:
+	case !t.scheme.sumsInPlace():
 	case units == 1: // see Engine.resetSum and Engine.collect
 		m.Sum, m.Mean = 0, 0
 	case t.sumsInFloat32():
@@ -239,7 +239,8 @@ func (t *Task) sumsInFloat32() bool {
 		terms := t.Plan.Microbatches(step)
 		return terms == 1 || terms == 2 && bits.OnesCount(uint(t.expectedCount(step))) == 1
 	}
-	return !t.HasPeriods() && !t.Feed.Training && !t.isPooled() && direct(0) && direct(uint64(t.Plan.StepsPerEpoch()-1))
+	hasPlannedSteps := !t.HasPeriods() && !t.Feed.Training && t.scheme.updatesEveryStep()
+	return hasPlannedSteps && direct(0) && direct(uint64(t.Plan.StepsPerEpoch()-1))
 }
 
 // CheckMemory returns a *memlimit.Error if this machine can't hold the given number of nodes, which train together.

@@ -29,9 +29,9 @@ func (t *Task) MayWaitForData() bool {
 
 // ShardsOf returns the shards that some units of a full step read.
 func ShardsOf(t *Task, units shard.Range) shard.Range {
-	if t.HasPeriods() && t.Job.Sync != nil && units.Len() > 0 { // a night may have no full step
-		shards, workers := t.Plan.MaxMicrobatches(), t.Job.Sync.VirtualWorkers
-		return shard.Range{Lo: units.Lo * shards / workers, Hi: units.Hi * shards / workers}
+	if t.HasPeriods() && units.Len() > 0 { // a night may have no full step
+		shards, all := t.Plan.MaxMicrobatches(), MostUnits(t)
+		return shard.Range{Lo: units.Lo * shards / all, Hi: units.Hi * shards / all}
 	}
 	return t.microbatchesOf(0, units)
 }

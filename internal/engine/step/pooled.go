@@ -17,44 +17,40 @@ import (
 // The steps have the batches and the learning rates that they would have one by one. Within an attempt, the batch of
 // its i-th step is microbatch i of its first. A feed has one batch for each step: see SetBatch.
 
-func (t *Task) isPooled() bool { return t.Job.Batch.Pooled > 0 }
+// pooledBatches is the batching of such a job.
+type pooledBatches struct {
+	ownMicrobatch
+	count int
+}
 
-// pooledBatches returns the most batches that a state change consumes, unless it is a round.
-func (t *Task) pooledBatches() int { return max(1, t.Job.Batch.Pooled) }
+func (b pooledBatches) batches() int { return b.count }
 
-// pooledSteps returns the number of steps that the update at step first pools. A feed may end the epoch earlier.
-func (t *Task) pooledSteps(first uint64) int {
-	if !t.isPooled() || t.Feed.Training {
-		return t.pooledBatches()
+func (b pooledBatches) batchesAt(t *Task, first uint64) int {
+	if t.Feed.Training {
+		return b.count
 	}
 	_, end := t.EpochOf(first)
-	return int(min(end-first, uint64(t.pooledBatches())))
+	return int(min(end-first, uint64(b.count)))
 }
 
-// microbatchesAt returns the number of stored microbatches that are named after a step.
-func (t *Task) microbatchesAt(step uint64) int {
-	if t.isPooled() {
-		return t.pooledSteps(step)
-	}
-	return t.Plan.Microbatches(step)
-}
+func (b pooledBatches) microbatchesAt(t *Task, step uint64) int { return b.batchesAt(t, step) }
 
-// inPlan returns a stored microbatch of an update as Task.Plan names it.
-func (t *Task) inPlan(mb microbatch) microbatch {
-	if t.isPooled() && mb.kind == Update && mb.fed == nil {
+func (pooledBatches) inPlan(mb microbatch) microbatch {
+	if mb.kind == Update && mb.fed == nil {
 		mb.step, mb.index = mb.step+uint64(mb.index), 0
 	}
 	return mb
 }
 
-// hasBatchWorkers reports whether each microbatch is a virtual worker, however many an update has.
-func (t *Task) hasBatchWorkers() bool {
-	return t.isPooled() && t.Job.Sync != nil && t.Job.Sync.LocalSteps <= 1
+func (pooledBatches) programMicrobatch(_ *Task, samples int) int { return max(1, samples) }
+
+func (pooledBatches) locate(t *Task, arrived int) (place, unitSamples int) {
+	return arrived % MostUnits(t), 0
 }
 
 // updatesBefore returns the age of the optimizer of layers at a state, by which Adam corrects its moments.
 func (t *Task) updatesBefore(s *State) uint64 {
-	return (s.Inherited + s.Step) / uint64(t.pooledBatches())
+	return (s.Inherited + s.Step) / uint64(t.scheme.batches())
 }
 
 // mostInMicrobatch returns the most samples of any microbatch. A program takes a pooled batch whole, whatever its size.
@@ -72,18 +68,10 @@ func (t *Task) rateFactor(s *State) float64 {
 	return 1 + float64((b.RateFactor-1)*progress)
 }
 
-// shareOfUpdate returns the steps that an update pools, as a share of the usual number. A round counts fully.
-func (t *Task) shareOfUpdate(a *Attempt) float32 {
-	if t.hasRounds() {
-		return 1
-	}
-	return float32(Steps(t, a)) / float32(t.pooledBatches())
-}
-
 // weighShortUpdate scales the mean gradient of layers if an update has pooled fewer steps than usual, so that each step
 // of an epoch has the same weight, also in the statistics of normalizations.
 func (t *Task) weighShortUpdate(s *State, a *Attempt, mean Gradient) {
-	share := t.shareOfUpdate(a)
+	share := t.scheme.shareOfUpdate(t, a)
 	if share == 1 {
 		return
 	}

@@ -33,11 +33,15 @@ type programTrainer struct{ *traced.Program }
 // useProgram is setTrainer for a job with a program.
 func (t *Task) useProgram(compiled *traced.Program) {
 	p := &programTrainer{compiled}
-	t.trainer, t.scheme, t.scalarNames = p, programSteps{}, p.Scalars
+	t.trainer, t.scalarNames = p, p.Scalars
+	var gradients []exact.Window
 	for _, w := range p.Windows {
 		t.windows = append(t.windows, exact.Window{Lo: w.Lo, Hi: w.Hi})
-		t.isQuantized = append(t.isQuantized, w.IsPooledGradient)
+		if w.IsPooledGradient {
+			gradients = append(gradients, exact.Window{Lo: w.Lo, Hi: w.Hi})
+		}
 	}
+	t.scheme = newScheme(t.Job, programStep{}, gradients)
 	needs := p.Needs()
 	t.messages = messageLimits{
 		usualExchanges:   len(p.Main.Exchanges),
@@ -54,32 +58,6 @@ func (t *Task) useProgram(compiled *traced.Program) {
 	}
 }
 
-// programSteps is the scheme of a program: each step sums the terms of its microbatches. With sync, each of these is a
-// virtual worker, which quantizes its gradients.
-type programSteps struct{ microbatchUnits }
-
-func (programSteps) steps(t *Task, first uint64) int { return t.pooledSteps(first) }
-
-func (programSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
-	mb := w.attempt.microbatch(unit)
-	if w.task.Job.Sync == nil {
-		return w.pass(mb, then, params, false, w.gradReady)
-	}
-	if w.virtual == nil { // see allotment.lazyGradients
-		w.virtual = newVirtualMemory(w.task)
-	}
-	err := w.pass(mb, then, params, false, func(lo int, g []float32) {
-		w.injectFault(lo, g)
-		w.contribute(unit, lo, lo+len(g), w.grads)
-	})
-	w.engine.passes.hashResults(w, &w.virtual.hash)
-	return err
-}
-
-func (programSteps) divisor(*Task, *Attempt) float64 { return 1 }
-
-func (programSteps) gradient([]float32) []float32 { return nil }
-
 func (s *State) ofProgram() traced.State { return traced.State{Weights: s.params, Others: s.slots[0]} }
 
 // prepare compiles the step that a batch brings, if any.
@@ -94,10 +72,7 @@ func (*programTrainer) validationBatchSize(t *Task) int {
 }
 
 func (*programTrainer) fedMicrobatch(t *Task) int {
-	if t.isPooled() {
-		return max(1, t.Feed.LargestBatch)
-	}
-	return t.Plan.Micro
+	return t.scheme.programMicrobatch(t, t.Feed.LargestBatch)
 }
 
 func (*programTrainer) exchangesOf(a *Attempt) []exchangeSize {
@@ -111,11 +86,9 @@ func (*programTrainer) mostMicrobatches(t *Task) int {
 	if t.Feed.Validation {
 		return max(t.maxUnits(), t.mostFedMicrobatches())
 	}
-	if t.isPooled() {
-		return t.pooledBatches()
-	}
-	samples := min(t.EvalPlan.N, t.TestBatches().Micro)
-	return max(t.maxUnits(), shard.EvalPlan{N: samples, Micro: t.Plan.Micro}.Microbatches())
+	samples := max(1, min(t.EvalPlan.N, t.TestBatches().Micro))
+	tested := shard.EvalPlan{N: samples, Micro: t.scheme.programMicrobatch(t, samples)}
+	return max(t.maxUnits(), t.scheme.batches()*tested.Microbatches())
 }
 
 func (p *programTrainer) slotShape(*Task) (vectors, length int) { return 1, p.OthersLen() }

@@ -55,15 +55,15 @@ func (p *programTrainer) bind(t *Task, s *State, a *Attempt) error {
 		if err := cmp.Or(step.CheckPoolsWith(bound.step), a.checkFed(i, step)); err != nil {
 			return err
 		}
-		for range step.Microbatches() / t.pooledBatches() {
+		for range step.Microbatches() / t.scheme.batches() {
 			bound.steps = append(bound.steps, step)
 		}
 	}
 
 	// A divided step for one sample computes everything in its update. So other attempts check the first step, whose
 	// batch is full, and not the previous one.
-	isSingle := bound.hasSamples() && bound.step.BatchSize == 1 && !t.isPooled()
-	a.checkedStep, a.hasIdlePasses = 0, a.Kind == Update && isSingle && bound.step != p.Main
+	isIdle := bound.hasSamples() && bound.step.HasIdlePasses()
+	a.checkedStep, a.hasIdlePasses = 0, a.Kind == Update && isIdle && bound.step != p.Main
 	return nil
 }
 

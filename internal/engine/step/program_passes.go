@@ -57,13 +57,11 @@ func (p *programPasses) runner(w *worker) *traced.Runner {
 // stepOf returns the step of the microbatch that a worker has loaded. A spot check in another attempt than an update
 // has one of the first update, and only a pooled one may be short.
 func (p *programPasses) stepOf(w *worker) *traced.Step {
-	switch a, mb := w.attempt, w.current.loaded; {
-	case mb.kind == a.Kind:
+	t, a, mb := w.task, w.attempt, w.current.loaded
+	if mb.kind == a.Kind {
 		return a.program.steps[mb.index]
-	case w.task.isPooled():
-		return p.program.Step(program.Train, w.current.batch.N)
 	}
-	return p.program.Main
+	return p.program.Step(program.Train, t.Plan.Count(t.scheme.inPlan(mb).step))
 }
 
 // run ignores the parameters, since the attempt has the whole state.

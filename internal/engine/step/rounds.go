@@ -3,15 +3,16 @@ package step
 import (
 	"errors"
 	"fmt"
+	"math"
 
+	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
-	"github.com/dlnode/dlnode/shard"
 )
 
-// rounds is the scheme of jobs with several local steps. In a round, each virtual worker
+// rounds is the stepping of jobs with several local steps. In a round, each virtual worker
 //
 //  1. copies the parameters and Adam's second moment from the state,
 //  2. takes the round's steps on its share of each batch (see deal), with the job's Adam or AdamW but without a first moment,
@@ -22,9 +23,9 @@ import (
 //
 // In a pooled job, a local step takes a whole batch instead of a share: see pooled_rounds.go.
 type rounds struct {
-	virtualWorkers
-	inner   optim.Optimizer
-	moments moments
+	localSteps int // the most in a round
+	inner      optim.Optimizer
+	moments    moments
 }
 
 // The constants of rounds. They are part of the numerics version.
@@ -34,6 +35,13 @@ const (
 	// Weights change fastest early in training, so a round has at most one step per rampSteps earlier steps, but at least shortestRound.
 	rampSteps     = 16
 	shortestRound = 4
+
+	// The first guess for the sums of second moments suits gradients with a norm of 100, with the default beta_2.
+	guessedMoment = 6
+
+	// Second moments start at zero, and can outgrow the usual headroom from one round to the next.
+	earlySteps    = rampSteps * shortestRound
+	earlyHeadroom = 8
 )
 
 // The vectors of the optimizer state in rounds.
@@ -64,18 +72,43 @@ func newRounds(t *Task) (*rounds, error) {
 		return nil, fmt.Errorf("values above 1 require the optimizer adam or adamw, got %s", o.Kind())
 	}
 	inner := t.NewOptimizer(o, task.OptimizerWindows(t.Trained))
-	return &rounds{inner: inner, moments: momentsOf(t.Trained)}, nil
+	return &rounds{localSteps: t.Job.Sync.LocalSteps, inner: inner, moments: momentsOf(t.Trained)}, nil
 }
 
-// hasRounds reports whether the updates of the task are rounds.
-func (t *Task) hasRounds() bool {
-	_, inRounds := t.scheme.(*rounds)
-	return inRounds
+func (r *rounds) mostLocalSteps() int                 { return r.localSteps }
+func (*rounds) turn(*Task, *Attempt) int              { return math.MaxInt }
+func (*rounds) shareOfUpdate(*Task, *Attempt) float32 { return 1 }
+func (*rounds) watchedSlots() []int                   { return []int{secondMoment} }
+func (r *rounds) furtherWindows() []exact.Window      { return r.moments.windows() }
+
+func (r *rounds) describeWindow(t *Task, window int) string {
+	tensors := t.Trained.Tensors()
+	if window < len(tensors) {
+		return "change of " + tensors[window].Name
+	}
+	return "second moment of " + r.moments[window-len(tensors)].Name
 }
 
-// mostLocalSteps returns the most steps of a virtual worker in a round that begins with its local step first.
-func (*rounds) mostLocalSteps(t *Task, first uint64) uint64 {
-	return min(uint64(t.Job.Sync.LocalSteps), max(shortestRound, first/rampSteps))
+func (*rounds) vectorLengths(t *Task) (result, gradient, second int) {
+	if !t.scheme.hasSingleMicrobatches(t) {
+		gradient = t.GradientLen()
+	}
+	return SumLen(t), gradient, t.GradientLen()
+}
+
+func (*rounds) firstExponent(t *Task, a *Attempt, window int, ofState int16) int16 {
+	switch {
+	case ofState != exact.MinExponent && a.Step < earlySteps*uint64(t.scheme.batches()):
+		return min(ofState+earlyHeadroom, exact.NonFinite)
+	case window >= len(t.Trained.Tensors()):
+		return guessed(ofState, guessedMoment)
+	}
+	return guessed(ofState, guessedExponent)
+}
+
+// rampedSteps returns the most steps of a virtual worker in a round that begins with its local step first.
+func (r *rounds) rampedSteps(first uint64) uint64 {
+	return min(uint64(r.localSteps), max(shortestRound, first/rampSteps))
 }
 
 // evenPart returns the first of the fewest nearly equal parts of n that are no larger than most.
@@ -87,7 +120,7 @@ func evenPart(n, most uint64) uint64 {
 // uncutSteps returns the length of the round that starts at step first, ignoring the end of the run. A round is either one of several
 // nearly equal parts of an epoch, or one or more whole epochs.
 func (r *rounds) uncutSteps(t *Task, first uint64) uint64 {
-	most := r.mostLocalSteps(t, first)
+	most := r.rampedSteps(first)
 	begin, end := t.EpochOf(first)
 	left := end - first
 	if first == begin && most >= left {
@@ -98,9 +131,6 @@ func (r *rounds) uncutSteps(t *Task, first uint64) uint64 {
 }
 
 func (r *rounds) steps(t *Task, first uint64) int {
-	if t.isPooled() {
-		return int(r.pooledSteps(t, first))
-	}
 	return int(min(r.uncutSteps(t, first), t.TotalSteps()-min(first, t.TotalSteps())))
 }
 
@@ -108,11 +138,7 @@ func (r *rounds) steps(t *Task, first uint64) int {
 // state before that round.
 var ErrWithinRound = errors.New("with this number of epochs, that step lies within a round of local steps")
 
-// checkBetweenUpdates returns an error if the given step count lies within a round.
-func (t *Task) checkBetweenUpdates(steps uint64) error {
-	if !t.hasRounds() || t.isPooled() { // a pooled round ends with its epoch
-		return nil
-	}
+func (*rounds) checkBetweenUpdates(t *Task, steps uint64) error {
 	at := uint64(0)
 	for at < min(steps, t.TotalSteps()) {
 		at += UpdateSteps(t, at)
@@ -130,29 +156,19 @@ type roundStart struct {
 	age    uint64    // steps accumulated in the second moment, for bias correction
 }
 
-func (r *rounds) start(t *Task, s *State) *roundStart {
-	start := &roundStart{second: s.slots[secondMoment], age: t.updatesBefore(s)}
-	if t.Feed.Training { // its batches bring the rates
-		return start
+func (*rounds) bind(t *Task, s *State, a *Attempt) {
+	a.round = &roundStart{second: s.slots[secondMoment], age: t.updatesBefore(s)}
+	switch {
+	case a.Fed != nil:
+		a.round.rates = t.fedRates(s, a.Fed.Each())
+	case !t.Feed.Training:
+		for i := range UpdateSteps(t, s.Step) {
+			a.round.rates = append(a.round.rates, t.rate(s, s.Step+i))
+		}
 	}
-	for i := range UpdateSteps(t, s.Step) {
-		start.rates = append(start.rates, t.rate(s, s.Step+i))
-	}
-	return start
 }
 
-// A localStep is a step of a virtual worker within a round.
-type localStep struct {
-	step  uint64
-	share shard.Range // of the microbatches that are named after that step
-	rate  float64
-}
-
-// localStepsOf returns what a virtual worker computes in a round.
-func (t *Task) localStepsOf(a *Attempt, d deal, unit int) (steps []localStep) {
-	if t.isPooled() {
-		return t.pooledLocalSteps(a, unit)
-	}
+func (*rounds) localStepsOf(t *Task, a *Attempt, d deal, unit int) (steps []localStep) {
 	for i, rate := range a.round.rates {
 		step := a.Step + uint64(i)
 		steps = append(steps, localStep{step, d.share(t, step, unit), rate})
@@ -169,7 +185,7 @@ func (r *rounds) compute(w *worker, unit int, params []float32, then microbatch)
 	}
 	local := v.result[:len(params)]
 	copyVectors(w.parallel, [][]float32{local, v.second}, [][]float32{params, a.round.second})
-	steps := w.task.localStepsOf(a, w.deal, unit)
+	steps := w.task.scheme.localStepsOf(w.task, a, w.deal, unit)
 	for i, s := range steps {
 		next, gradient := then, v.gradient
 		if i+1 < len(steps) {

@@ -252,7 +252,7 @@ func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint
 		return 0, err
 	}
 	if augmented {
-		t.Augmenter.Sample(x, raw, augment.Key{Seed: t.Job.Seed, Epoch: t.Plan.Epoch(t.inPlan(mb).step), ID: id})
+		t.Augmenter.Sample(x, raw, augment.Key{Seed: t.Job.Seed, Epoch: t.Plan.Epoch(t.scheme.inPlan(mb).step), ID: id})
 	}
 	return id, nil
 }
@@ -275,7 +275,7 @@ func (t *Task) samplesOf(mb microbatch, list []int) (dataset.Dataset, []int) {
 		data, plan = mb.fed, t.planOf(&mb.fed.batch.Label)
 		mb.index -= mb.fed.firstMicrobatch
 	case mb.kind == Update:
-		mb = t.inPlan(mb)
+		mb = t.scheme.inPlan(mb)
 		return t.Train, t.Plan.Samples(mb.step, mb.index, list)
 	case t.HasPeriods():
 		return t.Train, t.scoredSamples(mb, list)

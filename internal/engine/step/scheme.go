@@ -1,41 +1,96 @@
 package step
 
 import (
+	"fmt"
+
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
 )
 
-// scheme defines how an update is divided into units of work, and what a unit contributes to the sum. The task's
-// trainer computes the passes of a unit, and applies the mean. All schemes share the rest: the exact sum, the
-// all-reduce, Judge, log entries and checkpoints.
+// A scheme defines how an update is divided into units of work, and what a unit contributes to the sum. It consists of
+// three choices, which the job makes with batch.pooled and sync:
 //
-//	                 unit of work     it contributes                          steps of an update
-//	exactSteps       microbatch       its gradient                            1
-//	quantizedSteps   virtual worker   its gradient, quantized                 1
-//	rounds           virtual worker   its change of the weights, quantized    up to local_steps
-//	programSteps     microbatch       its terms of the program's sums         1
+//	batching       which microbatches a unit has   one, a share of a batch, or a pooled batch    batching.go
+//	quantization   how its result is rounded       not at all, or to some bits                   quantization.go
+//	stepping       what it computes from them      a gradient, or the change in a round          stepping.go
 //
-// In a pooled job, the microbatches of an update are the batches of several steps: see pooled.go. With sync, the terms
-// of a program's gradient are then quantized too.
+// Only the files of the scheme read these fields of the job. The task's trainer computes the passes of a unit, and
+// applies the mean. All schemes share the rest: the exact sum, the all-reduce, Judge, log entries and checkpoints.
 //
-// A unit's contribution is a function of the state and the unit's index, so any node can compute it, at any time. A scheme is stateless.
-// Its methods take the task as an argument because copies of a task share the scheme.
-type scheme interface {
-	// steps returns the number of steps of the update that starts at step first.
-	steps(t *Task, first uint64) int
-	// units returns the number of units of that update. No update of stored samples has more than MostUnits.
-	units(t *Task, first uint64) int
-	// share returns the microbatches of a step that belong to a unit. After the first step of a round, a deal may exchange them.
-	share(t *Task, step uint64, unit int) shard.Range
-	// compute computes a unit and adds it to the sums of the worker's engine. then is the microbatch that the worker will
-	// probably need afterwards.
-	compute(w *worker, unit int, params []float32, then microbatch) error
-	// divisor returns the number that turns the sum of all units of an attempt into their mean.
-	divisor(t *Task, a *Attempt) float64
-	// gradient returns such a mean if it is the gradient of the parameters, and otherwise nil.
-	gradient(mean []float32) []float32
+// A unit's contribution is a function of the state and the unit's index, so any node can compute it, at any time.
+// A scheme is immutable. Its methods take the task as an argument because copies of a task share the scheme.
+type scheme struct {
+	batching
+	quantization *quantization // nil if the sums are exact
+	stepping
 }
+
+// newScheme returns the scheme of a job. gradients has the windows of the sum that may be quantized.
+func newScheme(j *job.Job, steps stepping, gradients []exact.Window) scheme {
+	s := scheme{batching: dividedBatches{}, stepping: steps}
+	if j.Sync != nil {
+		s.batching = sharedBatches{workers: j.Sync.VirtualWorkers}
+		s.quantization = &quantization{bits: j.Sync.Precision(), windows: gradients}
+	}
+	if j.Batch.Pooled > 0 {
+		s.batching = pooledBatches{count: j.Batch.Pooled}
+	}
+	return s
+}
+
+// evaluationScheme returns the scheme of a task that computes no update.
+func evaluationScheme(j *job.Job) scheme {
+	exactly := *j
+	exactly.Sync = nil
+	return newScheme(&exactly, gradientStep{}, nil)
+}
+
+// newLayerStepping returns the stepping of a task with layers.
+func newLayerStepping(t *Task) (layerStepping, error) {
+	switch s := t.Job.Sync; {
+	case s == nil:
+		return gradientStep{}, nil
+	case t.Job.Batch.Pooled > 0: // its virtual workers take whole batches
+	case s.LocalSteps <= 1 && s.VirtualWorkers == t.Job.Batch.Microbatches():
+		// The default suits a set smaller than a batch too.
+	case s.VirtualWorkers < 1 || s.VirtualWorkers > t.Plan.MaxMicrobatches():
+		const text = "got %d, but with %d training samples a step has only %d microbatches " +
+			"(use 1 to %[3]d, or reduce batch.microbatch)"
+		err := fmt.Errorf(text, s.VirtualWorkers, t.Plan.N, t.Plan.MaxMicrobatches())
+		return nil, t.Job.Blame("sync.virtual_workers", err)
+	}
+	if t.Job.Sync.LocalSteps <= 1 {
+		return gradientStep{}, nil
+	}
+	r, err := newRounds(t)
+	switch {
+	case err != nil:
+		return nil, t.Job.Blame("sync.local_steps", err)
+	case t.Job.Batch.Pooled > 0:
+		return pooledRounds{r}, nil
+	}
+	return r, nil
+}
+
+// updatesEveryStep reports whether each update is one step, which is neither pooled nor a part of a round.
+func (s scheme) updatesEveryStep() bool {
+	_, isPooled := s.batching.(pooledBatches)
+	return !isPooled && s.mostLocalSteps() == 1
+}
+
+// unitsAreMicrobatches reports whether no unit of an update has more than one microbatch.
+func (s scheme) unitsAreMicrobatches(t *Task) bool {
+	return s.mostLocalSteps() == 1 && s.hasSingleMicrobatches(t)
+}
+
+// hasVirtualWorkers reports whether the units of an attempt contribute something else than the results of their
+// microbatches. Ranks then compare whole units in a dispute.
+func (s scheme) hasVirtualWorkers(a *Attempt) bool { return a.Kind == Update && s.quantization != nil }
+
+// sumsInPlace reports whether a single node may compute the mean in the memory of a gradient, without an all-reduce.
+func (s scheme) sumsInPlace() bool { return s.quantization == nil }
 
 // UpdateSteps returns the number of steps of the update that starts at step first: 1, the pooled steps, or the
 // length of a round. With a feed, that is the most.
@@ -51,17 +106,19 @@ func Steps(t *Task, a *Attempt) uint64 {
 
 // localSteps returns the most steps that a unit of an update takes, one after the other.
 func (t *Task) localSteps(a *Attempt) uint64 {
-	workers := uint64(t.pooledBatches())
+	workers := uint64(t.scheme.batches())
 	return (Steps(t, a) + workers - 1) / workers
 }
 
 // UpdateUnits returns the number of units of work of the update that starts at step first.
-func UpdateUnits(t *Task, first uint64) int { return t.scheme.units(t, first) }
+func UpdateUnits(t *Task, first uint64) int {
+	return t.scheme.unitsOf(t.scheme.microbatchesAt(t, first))
+}
 
 // MostUnits returns the number of units of work of a full update.
 func MostUnits(t *Task) int {
-	if t.HasPeriods() && t.Job.Sync == nil { // a night may have fewer samples than a batch
-		return t.Plan.MaxMicrobatches()
+	if t.HasPeriods() { // a night may have fewer samples than a batch
+		return t.scheme.unitsOf(t.Plan.MaxMicrobatches())
 	}
 	return UpdateUnits(t, 0)
 }
@@ -87,17 +144,13 @@ func (t *Task) maxUpdateSamples() int {
 	if t.Feed.Training {
 		samples = t.largestBatch(Update)
 	}
-	samples *= t.pooledBatches()
-	if s := t.Job.Sync; s != nil {
-		return samples * max(1, s.LocalSteps)
-	}
-	return samples
+	return samples * t.scheme.batches() * t.scheme.mostLocalSteps()
 }
 
 // maxEvaluatedSamples returns the largest number of samples of an evaluation, and at least 1.
 func (t *Task) maxEvaluatedSamples() int {
 	if t.Feed.Validation {
-		return t.Feed.LargestBatch * t.pooledBatches()
+		return t.Feed.LargestBatch * t.scheme.batches()
 	}
 	return max(1, t.EvalPlan.N)
 }
@@ -116,7 +169,7 @@ func (t *Task) mostFedMicrobatches() int { return t.fedMicrobatches(t.Feed.Large
 
 // fedMicrobatches returns the most microbatches of an attempt whose batches have so many samples.
 func (t *Task) fedMicrobatches(samples int) int {
-	return t.pooledBatches() * t.planOf(&batches.Label{Samples: samples}).Microbatches()
+	return t.scheme.batches() * t.planOf(&batches.Label{Samples: samples}).Microbatches()
 }
 
 // plannedCount returns the number of samples in steps [first, first+steps).
@@ -132,7 +185,7 @@ func (t *Task) firstMicrobatch(k Kind, step uint64, unit int) microbatch {
 	if k != Update {
 		return microbatch{kind: k, step: step, index: unit}
 	}
-	if step < t.TotalSteps() && unit < t.scheme.units(t, step) {
+	if step < t.TotalSteps() && unit < UpdateUnits(t, step) {
 		return firstOf(step, t.scheme.share(t, step, unit))
 	}
 	return microbatch{}
@@ -161,65 +214,3 @@ func (t *Task) microbatchesOf(step uint64, units shard.Range) shard.Range {
 	}
 	return shard.Range{Lo: t.scheme.share(t, step, units.Lo).Lo, Hi: t.scheme.share(t, step, units.Hi-1).Hi}
 }
-
-// hasVirtualWorkers reports whether the units of an attempt are virtual workers, not microbatches.
-func (t *Task) hasVirtualWorkers(a *Attempt) bool { return a.Kind == Update && t.Job.Sync != nil }
-
-// microbatchUnits provides the methods of the schemes whose units are the microbatches of one step.
-type microbatchUnits struct{}
-
-func (microbatchUnits) units(t *Task, step uint64) int { return t.microbatchesAt(step) }
-
-func (microbatchUnits) share(_ *Task, _ uint64, unit int) shard.Range {
-	return shard.Range{Lo: unit, Hi: unit + 1}
-}
-
-// exactSteps is the scheme of layers without sync: each step sums the gradients of its microbatches at full precision.
-type exactSteps struct {
-	microbatchUnits
-	everyStep
-}
-
-func (exactSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
-	a := w.attempt
-	if w.engine.acceptsSparse() {
-		w.ws.Sparse = w.sparseReady
-		defer func() { w.ws.Sparse = nil }()
-	}
-	// Only other ranks need a digest, which requires the whole gradient.
-	bands := a.Alone && len(a.SpotChecks) == 0
-	if err := w.pass(a.microbatch(unit), then, params, bands, w.gradReady); err != nil {
-		return err
-	}
-	for i := range w.task.tables() {
-		w.addRows(i, w.rowGradient(i))
-	}
-	return nil
-}
-
-// everyStep provides the methods of the schemes that pass each step's mean gradient to the job's optimizer.
-type everyStep struct{}
-
-func (everyStep) steps(t *Task, first uint64) int { return t.pooledSteps(first) }
-
-func (everyStep) divisor(t *Task, a *Attempt) float64 {
-	if a.Fed != nil {
-		return float64(a.Fed.Samples)
-	}
-	count := 0
-	for i := range t.pooledSteps(a.Step) {
-		count += t.expectedCount(a.Step + uint64(i))
-	}
-	return float64(count)
-}
-
-func (everyStep) gradient(mean []float32) []float32 { return mean }
-
-func (everyStep) apply(t *Task, s *State, a *Attempt, mean []float32, parallel ParallelFor) {
-	rate := t.rate(s, s.Step) * t.rateFactor(s)
-	optimizer := t.Optimizer.ForShare(t.shareOfUpdate(a))
-	u := optimizer.Begin(rate, s.params[:s.dense], mean, s.slots[:s.denseSlots], t.updatesBefore(s))
-	parallel(u.Len(), u.Do)
-}
-
-func (everyStep) slots(t *Task) []string { return t.Optimizer.Slots() }

@@ -92,7 +92,7 @@ func (t *Task) frozenNames() (names map[string]bool, size int64) {
 func (t *Task) slotTensors(s *State) []checkpoint.Tensor { return t.trainer.slotTensors(t, s) }
 
 func (l *layerTrainer) slotTensors(t *Task, s *State) (all []checkpoint.Tensor) {
-	for i, name := range ruleSlots(l.scheme.slots(t), t.Optimizer) {
+	for i, name := range ruleSlots(l.stepping.slots(t), t.Optimizer) {
 		for _, x := range t.Trained.Tensors() {
 			if !x.Sparse {
 				all = append(all, slotTensor(name, x, s.slots[i][x.Off:]))

@@ -56,18 +56,6 @@ func (w *worker) noteSpotCheck(a *Attempt) {
 	}
 }
 
-// unitDigest returns the digest of the unit just computed.
-func (w *worker) unitDigest() uint64 {
-	if w.task.hasVirtualWorkers(w.attempt) {
-		hash := w.virtual.hash
-		for i := range w.virtual.rows {
-			hash.addRows(w.virtual.rows[i].Rows)
-		}
-		return hash.with(w.virtual.result)
-	}
-	return w.digest()
-}
-
 // digest returns a checksum of all results of the current microbatch: gradient, losses, metrics and the parts of its
 // exchanges. It is notFinite if one of the first three is NaN or infinite.
 func (w *worker) digest() uint64 {
@@ -145,7 +133,7 @@ func CheckableMicrobatches(t *Task, a *Attempt) int {
 	if a.Kind == Update && a.Fed != nil {
 		return Microbatches(t, a)
 	}
-	return t.microbatchesAt(a.SpotCheckStep())
+	return t.scheme.microbatchesAt(t, a.SpotCheckStep())
 }
 
 // An audit compares the whole state of all ranks and makes spot checks. Any rank can request

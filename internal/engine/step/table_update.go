@@ -39,7 +39,7 @@ func gatherRows(dst, table []float32, indices []uint32, width int) []float32 {
 // updateTables applies the mean gradients of the sparse tables.
 func (t *Task) updateTables(s *State, a *Attempt, means [][]rowsum.Rows, parallel ParallelFor) {
 	for i, parts := range means {
-		table, optimizer := &s.tables[i], t.TableOptimizers[i].ForShare(t.shareOfUpdate(a))
+		table, optimizer := &s.tables[i], t.TableOptimizers[i].ForShare(t.scheme.shareOfUpdate(t, a))
 		rate := t.reducedRate(s, t.RateOf(optimizer, s.Step)) * t.rateFactor(s)
 		table.ensureChecksums(parallel)
 		rule := func(params, grads []float32, slots [][]float32) {

@@ -255,15 +255,3 @@ func (t *Task) exchangedRowBytes(nodes int) (n int64) {
 	}
 	return n
 }
-
-// virtualRowBytes returns an upper bound of the memory for the rows of a virtual worker.
-func (t *Task) virtualRowBytes() (n int64) {
-	if t.Job.Sync == nil {
-		return 0
-	}
-	for _, table := range t.tables() {
-		samples := t.Plan.Global/t.Job.Sync.VirtualWorkers + t.Plan.Micro
-		n += rowset.Bytes(maxRows(table, samples), 4*table.Shape[1])
-	}
-	return n
-}

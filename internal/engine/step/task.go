@@ -32,7 +32,6 @@ type Task struct {
 	trainer         trainer              // what trains: layers or a program
 	scheme          scheme               // how an update is divided into units of work
 	windows         []exact.Window       // parts of the summed vector, each with its own grid; the model's tensors come first
-	isQuantized     []bool               // by window, whether virtual workers quantize it; the last ones may be absent
 	messages        messageLimits        // of the trainer
 	metrics         []summedMetric       // loss, scalar metrics and confusion matrices, with their sums in evaluation
 	trainMetrics    []summedMetric       // loss and scalar metrics, with their sums in training
@@ -51,7 +50,7 @@ func ForEvaluation(j *job.Job, train, test dataset.Dataset) (*Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Task{Task: *built, trainer: &layerTrainer{scheme: exactSteps{}}, scheme: exactSteps{}}
+	t := &Task{Task: *built, trainer: &layerTrainer{stepping: gradientStep{}}, scheme: evaluationScheme(j)}
 	t.setMetrics()
 	return t, nil
 }

@@ -28,7 +28,7 @@ func (m *weightMean) normalize(t *Task, mb microbatch, weights []float32) {
 
 // compute returns the mean weight of the microbatches from mb on.
 func (m *weightMean) compute(t *Task, mb microbatch) float64 {
-	n := t.microbatchesAt(mb.step)
+	n := t.scheme.microbatchesAt(t, mb.step)
 	if mb.kind == Evaluate {
 		n = t.evalMicrobatches(mb.step)
 	}

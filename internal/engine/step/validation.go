@@ -32,7 +32,7 @@ func (t *Task) validationPlan(batch uint64) (first int, plan shard.EvalPlan) {
 	plan.Micro = t.EvalPlan.Micro
 	if all := t.ValidationBatches(); batch < uint64(all.Microbatches()) {
 		lo, _ := all.Range(int(batch))
-		_, hi := all.Range(min(int(batch)+t.pooledBatches(), all.Microbatches()) - 1)
+		_, hi := all.Range(min(int(batch)+t.scheme.batches(), all.Microbatches()) - 1)
 		first, plan.N = lo, hi-lo
 	}
 	return first, plan
@@ -60,7 +60,7 @@ func (t *Task) evaluatedBatches(a *Attempt) int {
 	if a.Fed != nil {
 		return len(a.Fed.Each())
 	}
-	return max(1, min(t.pooledBatches(), t.ValidationBatches().Microbatches()-int(a.validationBatch)))
+	return max(1, min(t.scheme.batches(), t.ValidationBatches().Microbatches()-int(a.validationBatch)))
 }
 
 // LastValidationBatch returns the number of the last batch that an evaluation consumes.

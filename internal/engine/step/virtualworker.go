@@ -1,8 +1,6 @@
 package step
 
 import (
-	"sort"
-
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
 	"github.com/dlnode/dlnode/internal/compute/rng"
@@ -20,29 +18,6 @@ import (
 // Partial sums are never quantized: they depend on which node had which virtual workers. Package packing encodes an
 // element of 4 bits in five, and one of 8 bits in ten.
 
-// virtualWorkers provides the methods that the schemes with virtual workers share.
-type virtualWorkers struct{}
-
-func (virtualWorkers) units(t *Task, step uint64) int {
-	if t.isPooled() {
-		return microbatchUnits{}.units(t, step)
-	}
-	return t.Job.Sync.VirtualWorkers
-}
-
-// share divides the microbatches evenly. In the last step of an epoch, some virtual workers may get none.
-func (virtualWorkers) share(t *Task, step uint64, unit int) shard.Range {
-	if t.isPooled() {
-		return microbatchUnits{}.share(t, step, unit)
-	}
-	microbatches := t.Plan.Microbatches(step)
-	n, all := int64(microbatches), int64(t.Job.Sync.VirtualWorkers)
-	if t.Sharded() { // a virtual worker has the same shards in every step
-		n = int64(t.Plan.MaxMicrobatches())
-	}
-	return clip(shard.Range{Lo: int(int64(unit) * n / all), Hi: int(int64(unit+1) * n / all)}, microbatches)
-}
-
 // virtualMemory holds a worker's buffers for computing virtual workers.
 type virtualMemory struct {
 	result   []float32 // the contribution; during a round, the virtual worker's parameters
@@ -55,7 +30,7 @@ type virtualMemory struct {
 
 // newVirtualMemory returns nil for a job without sync.
 func newVirtualMemory(t *Task) *virtualMemory {
-	if t.Job.Sync == nil {
+	if t.scheme.quantization == nil {
 		return nil
 	}
 	result, gradient, second := t.virtualLengths()
@@ -68,16 +43,46 @@ func newVirtualMemory(t *Task) *virtualMemory {
 
 // virtualLengths returns the lengths of the vectors of a virtualMemory.
 func (t *Task) virtualLengths() (result, gradient, second int) {
-	switch s, params := t.Job.Sync, t.GradientLen(); {
-	case s == nil:
+	if t.scheme.quantization == nil {
 		return 0, 0, 0
-	case s.LocalSteps <= 1:
-		return params, 0, 0
-	case t.isPooled(), t.Plan.MaxMicrobatches() == s.VirtualWorkers:
-		return SumLen(t), 0, params
-	default:
-		return SumLen(t), params, params
 	}
+	return t.scheme.vectorLengths(t)
+}
+
+// virtualRowBytes returns an upper bound of the memory for the rows of a virtual worker.
+func (t *Task) virtualRowBytes() (n int64) {
+	if t.scheme.quantization == nil {
+		return 0
+	}
+	for _, table := range t.tables() {
+		samples := t.Plan.Global/t.Job.Sync.VirtualWorkers + t.Plan.Micro
+		n += rowset.Bytes(maxRows(table, samples), 4*table.Shape[1])
+	}
+	return n
+}
+
+// repeatContribution prepares unitDigest for a unit that a device has added to the sum. Its gradient is in w.grads.
+func (w *worker) repeatContribution(unit int) {
+	t, v := w.task, w.virtual
+	if !t.scheme.hasVirtualWorkers(w.attempt) {
+		return
+	}
+	v.hash = sampleHash{}
+	w.engine.passes.hashResults(w, &v.hash)
+	copy(v.result, w.grads)
+	t.scheme.quantization.apply(v.result, 0, t.noise(w.attempt, unit))
+}
+
+// unitDigest returns the digest of the unit just computed.
+func (w *worker) unitDigest() uint64 {
+	if w.task.scheme.hasVirtualWorkers(w.attempt) {
+		hash := w.virtual.hash
+		for i := range w.virtual.rows {
+			hash.addRows(w.virtual.rows[i].Rows)
+		}
+		return hash.with(w.virtual.result)
+	}
+	return w.digest()
 }
 
 // shareGradient sets sum to the gradient of the microbatches in share, and returns their number of samples. For a single microbatch, sum
@@ -119,6 +124,17 @@ func accumulate(parallel ParallelFor, sum, g []float32, first bool) {
 	})
 }
 
+// contributeGradient adds elements [lo, hi) of the gradient of the worker's last pass to the sum, as those of a unit
+// that has no other microbatch.
+func (w *worker) contributeGradient(unit, lo, hi int) {
+	if w.task.scheme.quantization == nil {
+		w.gradReady(lo, w.grads[lo:hi])
+		return
+	}
+	w.injectFault(lo, w.grads[lo:hi])
+	w.contribute(unit, lo, hi, w.grads)
+}
+
 // contribute quantizes elements [lo, hi) of a virtual worker's result and adds them to the sum.
 // If from is not nil, the elements are first copied from it.
 func (w *worker) contribute(unit, lo, hi int, from []float32) {
@@ -126,7 +142,7 @@ func (w *worker) contribute(unit, lo, hi int, from []float32) {
 	w.timed(&w.roundTime, func() {
 		const block = kernel.QuantizeBlock
 		first, end := lo/block, (hi+block-1)/block
-		q := quantizing{t, t.noise(w.attempt, unit), result, from, lo, hi}
+		q := quantizing{t.scheme.quantization, t.noise(w.attempt, unit), result, from, lo, hi}
 		kernel.Share(&w.scratch, w.scratch.Dynamic(6*kernel.PassCost(hi-lo)), end-first, q, quantizing.blocks)
 		if !w.checking {
 			w.round(lo, result[lo:hi])
@@ -136,7 +152,7 @@ func (w *worker) contribute(unit, lo, hi int, from []float32) {
 
 // quantizing holds the arguments of worker.contribute.
 type quantizing struct {
-	task         *Task
+	quantization *quantization
 	noise        rng.Stream
 	result, from []float32
 	lo, hi       int
@@ -150,46 +166,14 @@ func (q quantizing) blocks(_ *kernel.Scratch, first, end int) {
 		if q.from != nil {
 			copy(q.result[lo:hi], q.from[lo:hi])
 		}
-		q.task.quantize(q.result[lo:hi], lo, q.noise)
+		q.quantization.apply(q.result[lo:hi], lo, q.noise)
 	})
 }
 
-// ofMean stands for the mean of all virtual workers, in Task.noise.
-const ofMean = -1
-
-// noise returns the random stream that quantizes a virtual worker's contribution to an update.
-func (t *Task) noise(a *Attempt, unit int) rng.Stream {
-	return rng.New(t.Job.Seed, rng.Quantize, t.updateKey(a), uint64(unit+1), 0)
-}
-
-// tableNoise is noise for one of the sparse tables.
-func (t *Task) tableNoise(step uint64, unit, table int) rng.Stream {
-	return rng.New(t.Job.Seed, rng.Quantize, t.stepKey(step), uint64(unit+1), uint64(table+1))
-}
-
-// quantize quantizes the elements of a summed vector that belong to weights. x holds the elements from lo on, and may split a block of
-// kernel.Quantize only at the end of a tensor. Batch statistics and second moments are not quantized: they are few, and must not change
-// sign.
-func (t *Task) quantize(x []float32, lo int, noise rng.Stream) {
-	windows, hi := len(t.isQuantized), lo+len(x)
-	first := sort.Search(windows, func(i int) bool { return t.windows[i].Hi > lo })
-	for i := first; i < windows && t.windows[i].Lo < hi; i++ {
-		from, to := max(lo, t.windows[i].Lo), min(hi, t.windows[i].Hi)
-		if t.isQuantized[i] {
-			kernel.Quantize(x[from-lo:to-lo], from, t.Job.Sync.Precision(), noise)
-		}
-	}
-}
-
-// quantizedSteps is the scheme of local_steps: 1. It differs from exactSteps only in what is summed, so it suits any optimizer.
-type quantizedSteps struct {
-	virtualWorkers
-	everyStep
-}
-
-func (q quantizedSteps) compute(w *worker, unit int, params []float32, then microbatch) error {
+// contributeShare adds the gradient of a virtual worker's share of a step to the sum.
+func (w *worker) contributeShare(unit int, params []float32, then microbatch) error {
 	step, result := w.attempt.Step, w.virtual.result
-	share := q.share(w.task, step, unit)
+	share := w.task.scheme.share(w.task, step, unit)
 	for i := range w.virtual.rows {
 		w.virtual.rows[i].Reset()
 	}

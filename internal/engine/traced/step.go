@@ -58,6 +58,9 @@ func (s *Step) Report() divide.Report { return s.plan.Report }
 // Microbatches returns the number of microbatches. A pooled state change may have fewer.
 func (s *Step) Microbatches() int { return len(s.plan.Microbatches) }
 
+// HasIdlePasses reports whether the update computes everything, as it does if one sample is divided.
+func (s *Step) HasIdlePasses() bool { return s.BatchSize == 1 && !s.plan.IsPooled }
+
 // newStep divides a step, which has yet to be compiled.
 func (p *Program) newStep(described *program.Step) (*Step, error) {
 	s := &Step{Kind: described.Kind, BatchSize: described.BatchSize, program: p, assertions: described.Assertions}

@@ -94,13 +94,16 @@ func TestEachRuleReportsCodeThatBreaksIt(t *testing.T) {
 		{"observe/x.go", `const name = "scores.json"`, "only package rundir names scores.json"},
 		{"observe/x.go", `var dir = filepath.Join("a", "checkpoints")`, "only package rundir builds paths"},
 		{"observe/x.go", `var file = filepath.Join("a", rundir.JournalName)`, "only package rundir builds paths"},
+		{"internal/engine/step/x.go", `var isExact = t.Job.Sync == nil`, "only the files of the scheme use Sync"},
+		{"internal/engine/step/x.go", `var r = stepping.(*rounds)`, "only the files of the scheme use rounds"},
 	} {
 		s, err := parse(c.file, []byte("package x; "+c.source))
 		if err != nil {
 			t.Fatal(err)
 		}
 		problems := strings.Join(slices.Concat(
-			importProblems(s), libraryProblems(s), purityProblems(s), processProblems(s), layoutProblems(s), commandProblems(s)), "\n")
+			importProblems(s), libraryProblems(s), purityProblems(s), processProblems(s),
+			layoutProblems(s), commandProblems(s), schemeProblems(s)), "\n")
 		if !strings.Contains(problems, c.want) {
 			t.Errorf("%s with %q: problems %q, want one that says %q", c.file, c.source, problems, c.want)
 		}

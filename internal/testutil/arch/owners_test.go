@@ -3,6 +3,7 @@ package arch
 import (
 	"go/ast"
 	"go/token"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -110,5 +111,45 @@ func TestOnePackageOwnsTheLayoutOfARun(t *testing.T) {
 func TestTheCommandNeitherStartsNorScoresARunItself(t *testing.T) {
 	for _, s := range sources(t) {
 		report(t, commandProblems(s))
+	}
+}
+
+// schemeFiles lists the files of package step that know of pooling, rounds and quantization.
+var schemeFiles = []string{
+	"scheme.go", "batching.go", "stepping.go", "quantization.go", "virtualworker.go",
+	"pooled.go", "pooled_rounds.go", "rounds.go", "deal.go",
+}
+
+// schemeFields lists the fields that tell which scheme a task has, and schemeTypes the types that do.
+var (
+	schemeFields = []string{"Sync", "Pooled", "RateFactor", "RateWarmup"}
+	schemeTypes  = []string{"dividedBatches", "sharedBatches", "pooledBatches", "rounds", "pooledRounds"}
+)
+
+// schemeProblems finds the places where another file of package step looks at these instead of asking the scheme.
+func schemeProblems(s source) (bad []string) {
+	if s.test || s.dir() != "internal/engine/step" || slices.Contains(schemeFiles, path.Base(s.path)) {
+		return nil
+	}
+	const text = "only the files of the scheme use %s: add a method to the scheme"
+	ast.Inspect(s.file, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.SelectorExpr:
+			if slices.Contains(schemeFields, n.Sel.Name) || isSelector(n, "a", "round") {
+				bad = append(bad, s.at(n.Pos(), text, n.Sel.Name))
+			}
+		case *ast.Ident:
+			if slices.Contains(schemeTypes, n.Name) {
+				bad = append(bad, s.at(n.Pos(), text, n.Name))
+			}
+		}
+		return true
+	})
+	return bad
+}
+
+func TestOnlyTheSchemeKnowsOfPoolingRoundsAndQuantization(t *testing.T) {
+	for _, s := range sources(t) {
+		report(t, schemeProblems(s))
 	}
 }
