@@ -1,8 +1,9 @@
 """Classifies MNIST's digits with a small convolutional network.
 
-    python mnist.py [--data DIR] [--epochs N] [--hosts a,b,c | --nodes N | --eager] [--dir DIR]
+    python mnist.py [--data DIR] [--epochs N] [--device cuda] [--hosts a,b,c | --nodes N | --eager] [--dir DIR]
 
 torchvision downloads the data, unless DIR has it in MNIST/raw. With --eager, PyTorch runs the same loops itself.
+The model is the same for each --device: cpu, cuda, cuda:N or auto.
 """
 
 import argparse
@@ -16,11 +17,14 @@ from torch.utils.data import DataLoader, TensorDataset
 parser = argparse.ArgumentParser()
 parser.add_argument("--data", default="data")
 parser.add_argument("--epochs", type=int, default=3)
+parser.add_argument("--device", default="cpu")
 parser.add_argument("--hosts", type=lambda text: text.split(","))
 parser.add_argument("--nodes", type=int)
 parser.add_argument("--dir")
 parser.add_argument("--eager", action="store_true")
 arguments = parser.parse_args()
+if arguments.eager and arguments.device != "cpu":
+    parser.error("--eager runs only on the CPU")
 
 
 def digits(*, train: bool) -> TensorDataset:
@@ -56,7 +60,8 @@ def count_correct(batch: list[torch.Tensor]) -> int:
     return correct
 
 
-with dlnode.torch.Cluster(hosts=arguments.hosts, nodes=arguments.nodes, dir=arguments.dir) as cluster:
+placement = {name: getattr(arguments, name) for name in ("device", "hosts", "nodes", "dir")}
+with dlnode.torch.Cluster(**placement) as cluster:
     train, evaluate = (map, map) if arguments.eager else (cluster.train, cluster.evaluate)
     for epoch in range(arguments.epochs):
         model.train()

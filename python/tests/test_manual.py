@@ -25,7 +25,8 @@ def page():
 
 [`dlnode.keras.fit`](../guides/coming-from-keras.md) translates these classes and arguments. Any other argument must
 have its default, apart from names, seeds, initializers and `trainable`. Regularizers may be `L1`, `L2` or `L1L2`. For
-anything else, it [traces the step](../guides/coming-from-keras.md#traced-steps).
+anything else, and with [`device=`](../guides/gpus.md#keras), it
+[traces the step](../guides/coming-from-keras.md#traced-steps).
 
 ## Layers
 

@@ -12,7 +12,8 @@ from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._process import Placement, Training
 
-_NEWS = "joined", "left", "resume", "standby", "waiting"  # the kinds of messages that matter for local nodes too
+# The kinds of messages that matter for local nodes too.
+_NEWS = "device", "joined", "left", "resume", "standby", "waiting"
 
 
 class Message(NamedTuple):

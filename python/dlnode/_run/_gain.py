@@ -17,8 +17,11 @@ def disappointment(plan: Json, run: Path, placement: Placement, machines: int) -
 
 
 def little_gain(plan: Json, run: Path, placement: Placement, machines: int) -> str:
-    """Return what bounds the speedup of several hosts, if that is expected to be small."""
-    if not placement.is_remote or placement.size == 1:
+    """Return what bounds the speedup of several hosts, if that is expected to be small.
+
+    The forecast knows only the speed of CPUs.
+    """
+    if not placement.is_remote or placement.size == 1 or placement.may_use_cards:
         return ""
     if machines > 1:  # the plan of an earlier release has its forecast in a note
         return _describe_gain(plan, plan["nodes"]) if "gain" in plan and placement.size >= plan["nodes"] else ""

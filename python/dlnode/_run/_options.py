@@ -4,7 +4,7 @@ import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
-from typing import Any
+from typing import Any, Protocol
 
 from dlnode._run._process import Placement
 
@@ -16,6 +16,13 @@ _LINK = re.compile(
     r"(?:(B|(?i:bytes?))(?:/s|ps)|(?:b|(?i:bits?))(?:/s|ps)?|(?i:b?e))?",
     re.ASCII,
 )
+
+
+class Device(Protocol):
+    """A `torch.device`, whose text is such as "cuda:0"."""
+
+    @property
+    def type(self) -> str: ...
 
 
 @dataclass
@@ -35,6 +42,9 @@ class Options:
         link: The speed of the network between those machines, such as "10Gbit". The default is 1 Gbit/s.
         microbatch: The number of samples in a node's unit of work. This changes the rounding of the gradient, and the
             samples over which batch normalization computes its statistics, unless it has `synchronized=True`.
+        device: What the nodes compute on: "cpu", "cuda" (a node for each of a machine's cards), "cuda:N" (one card),
+            or "auto" (the cards of each machine that has some, and otherwise its CPU). It may be a `torch.device`.
+            All values give the same model. The default is the CPU. With any value, a Keras model is traced.
     """
 
     nodes: int | None = None
@@ -47,9 +57,11 @@ class Options:
     link: str | None = None
     microbatch: int | None = None
     same_data: bool = False
+    device: str | Device | None = None
 
     def __post_init__(self) -> None:
-        self.placement = Placement(self.nodes, self.hosts, self.kubernetes, self.image, self.flags)
+        device = None if self.device is None else str(self.device)
+        self.placement = Placement(self.nodes, self.hosts, self.kubernetes, self.image, self.flags, device)
         require_positive(machines=self.machines, microbatch=self.microbatch)
         if self.microbatch and self.machines > 1:
             raise ValueError("microbatch cannot be combined with machines, which gives each machine whole batches")

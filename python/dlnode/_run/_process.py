@@ -10,6 +10,7 @@ import io
 import json
 import os
 import queue
+import re
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -21,6 +22,8 @@ from dlnode._run._child import Child
 INVALID_JOB = 2  # an exit code
 
 _IDLE_SECONDS = 0.05  # after which a caller that has had no work is asked again
+
+_DEVICE = re.compile(r"auto|cpu|cuda(:\d+)?", re.ASCII)
 
 
 def environment(client: str) -> dict[str, str]:
@@ -48,6 +51,7 @@ class Placement:
     kubernetes: int | None = None
     image: str | None = None
     flags: Sequence[str | os.PathLike[str]] = ()
+    device: str | None = None
 
     def __post_init__(self) -> None:
         if isinstance(self.hosts, str):
@@ -61,6 +65,8 @@ class Placement:
             raise ValueError("kubernetes (a number of pods) and image (with this release of dlnode) need each other")
         if isinstance(self.flags, str):
             raise TypeError('flags must be a list, such as ["--threads", "4"]')
+        if self.device is not None and not _DEVICE.fullmatch(self.device):
+            raise ValueError(f'device={self.device!r} is not allowed (want "cpu", "cuda", "cuda:N" or "auto")')
 
     @property
     def size(self) -> int:
@@ -71,6 +77,10 @@ class Placement:
     def is_remote(self) -> bool:
         return bool(self.hosts or self.kubernetes)
 
+    @property
+    def may_use_cards(self) -> bool:
+        return self.device not in (None, "cpu")
+
     def command(self) -> list[str]:
         words = ["train"]
         if self.hosts:
@@ -79,6 +89,8 @@ class Placement:
             words += [f"--kubernetes={self.kubernetes}", f"--image={self.image}"]
         elif self.size > 1:
             words = ["launch", f"--nodes={self.nodes}"]
+        if self.device:
+            words.append(f"--device={self.device}")
         flags = [os.path.abspath(flag) if isinstance(flag, os.PathLike) else str(flag) for flag in self.flags]
         return [*words, "--http=off", *flags]
 

@@ -15,7 +15,7 @@ from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._child import Child
 from dlnode._run._history import History
-from dlnode._run._process import environment
+from dlnode._run._process import Placement, environment
 from dlnode._run._workspace import link_or_copy, replace_file
 
 _CUT = "cut.json"
@@ -24,8 +24,9 @@ _CUT = "cut.json"
 class States:
     """The states of a run. They must be requested in the order of their steps."""
 
-    def __init__(self, run: Path, history: History) -> None:
+    def __init__(self, run: Path, history: History, placement: Placement) -> None:
         self.run, self.history = run, history
+        self._flags = ["--device=auto"] if placement.may_use_cards and not placement.is_remote else []
         self.directory = run / "states"
         self.base: Path | None = None  # None for the initial state
         self.base_step = 0
@@ -119,7 +120,7 @@ class States:
         _remove(self._output)
         if not self.child or not self.answers:
             arguments = "job", "states", "job.yaml", "checkpoints", str(self._output.relative_to(self.run))
-            self.child = Child(arguments, self.run, environment("python"))
+            self.child = Child([*arguments, *self._flags], self.run, environment("python"))
             self.answers = io.BufferedReader(self.child.output)
         unsent = json.dumps(request).encode() + b"\n"
         with contextlib.suppress(BrokenPipeError):  # the program has ended, and its error says why

@@ -22,7 +22,10 @@ def say_short_epochs(epochs: Epochs) -> None:
 
 def announce(choice: Choice, plan: Json, run: Run, placement: Placement, sizing: Sizing, verbose: int) -> None:
     request = choice.t.request
-    if choice.is_traced and verbose:
+    if choice.is_traced_for_device:
+        effect = "All devices give one model, but a fit without that argument has other rounding and random numbers"
+        say(f"tracing the training step, because of device=. {effect}")
+    elif choice.is_traced and verbose:
         part = choice.obstacle.removesuffix(" is not supported")
         say(f"tracing the training step, because the model goes beyond dlnode's built-in layers ({part})")
     mixing = (note for data in request.data if data.source for note in data.source.notes)

@@ -72,6 +72,7 @@ class Request:
     callbacks: Callbacks
     class_weight: dict[int, float] | None
     same_data: bool = False  # the argument of `fit`
+    must_trace: bool = False  # whether `fit` has the argument `device`, since cards compute only traced steps
     must_repeat_data: bool = False  # whether only its batches can show that the fed data is that of a resumed run
 
     # That a traced step reads, apart from the weights of the model and the variables of its optimizer.

@@ -21,6 +21,9 @@ from dlnode.keras._traced._capture import BACKENDS, OTHER_BACKEND
 from dlnode.keras._traced._job import Tracing
 from dlnode.keras._versions import Rules
 
+_DEVICE = "device="  # stands for the obstacle of a model that the table could translate
+_WITHOUT_DEVICE = "device= needs a traced step. Without that argument, dlnode translates this model for CPUs"
+
 
 class Choice(NamedTuple):
     """A conversion that has passed its check, and whose data is stored or fed."""
@@ -33,6 +36,11 @@ class Choice(NamedTuple):
     def is_traced(self) -> bool:
         return bool(self.obstacle)
 
+    @property
+    def is_traced_for_device(self) -> bool:
+        """Whether the same fit without `device=` would translate the model."""
+        return self.obstacle == _DEVICE
+
 
 def choose(
     request: Request, sizing: Sizing, workspace: Callable[[], Workspace], found: Refusals, obstacle: str = ""
@@ -44,6 +52,9 @@ def choose(
         found: The obstacles that the arguments and the data have shown.
         obstacle: That of an earlier choice in this fit, after which the table is not tried again.
     """
+    if request.must_trace and not can_trace():
+        cause = f"device= needs a traced step, and dlnode cannot trace with the backend {keras.backend.backend()}"
+        raise TranslationError(f"{cause}. {OTHER_BACKEND}")
     while True:
         try:
             t = None
@@ -56,7 +67,7 @@ def choose(
                     if not can_trace():
                         raise
                     obstacle = error.parts[0]
-            t = _traced(request, workspace)
+            t = _traced(request, workspace, obstacle)
             return Choice(t, _opening.store_all(t, workspace(), sizing), obstacle)
         except NeedsFeed as need:  # each of the two sources raises it at most once
             _opening.feed_instead(request.data[need.is_validation], need.reason)
@@ -84,6 +95,8 @@ def _translated(
         general.parts += of_table.parts + (why_no_tracing() if of_table.parts else [])
     _raise(request, general)
     if t and not of_table:
+        if request.must_trace:
+            return None, _DEVICE
         _check(t, workspace(), of_table)
     if of_table and can_trace():
         return None, of_table.parts[0] if of_table.parts else _as_obstacle(request, of_table.errors[0])
@@ -98,8 +111,8 @@ def _as_obstacle(request: Request, error: Exception) -> str:
     return f"{describe(request.model)}, whose translation ended with {type(error).__name__}: {first_sentence(error)}"
 
 
-def _traced(request: Request, workspace: Callable[[], Workspace]) -> Converted:
-    """Return the checked steps of the model."""
+def _traced(request: Request, workspace: Callable[[], Workspace], obstacle: str) -> Converted:
+    """Return the checked steps of a model, which are needed because of an obstacle of the table."""
     refusals = Refusals()
     _opening.open_by_default(request, refusals)  # a traced step is never planned anew, and has no runs of version 1
     refusals.check()
@@ -109,6 +122,8 @@ def _traced(request: Request, workspace: Callable[[], Workspace]) -> Converted:
         t = Tracing(request, request.training.source)
     if not refusals:
         _check(t, workspace(), refusals)
+    if refusals.parts and obstacle == _DEVICE:
+        refusals.parts.append(_WITHOUT_DEVICE)
     _raise(request, refusals)
     return t
 

@@ -66,6 +66,7 @@ def fit(
     with refusals.about("class_weight"):  # Keras 3.16 takes texts such as "1" for numbers
         class_weight = class_weight and {_class_id(key): weight for key, weight in class_weight.items()}
     request = Request(model, training, validation, schedule, hooks, class_weight, options.same_data)
+    request.must_trace = options.device is not None
     verbosity = 1 if verbose == "auto" else int(verbose or 0)
     _overrides.refuse_own_evaluate(request, refusals)
     sizing = Sizing(options.machines, options.link, options.microbatch)

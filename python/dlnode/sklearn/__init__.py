@@ -1,6 +1,7 @@
 """Estimators for scikit-learn 1.6 or later: `Classifier().fit(frame, labels).predict(other)`.
 
 They are thin clients. The dlnode program chooses the network as `dlnode init` does, preprocesses, trains and predicts.
+That network consists of built-in layers, which run only on CPUs, so there is no argument `device`.
 
     _frames     data frames and arrays as columns
     _process    the child process that writes jobs and predicts

@@ -9,6 +9,7 @@
 Python traces the step, and Go computes it:
 
     _cluster                  the API
+    _cuda/                    what lets a script for CUDA run with and without a card
     _call                     one call: feeds its batches, and yields their results
       _updates                  reads the batches ahead; _nests takes them apart
       _trace/                   a step as a program, and what it does in Python

@@ -20,6 +20,7 @@ from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
+from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._jobs import Demand, Jobs, digests_of
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._objects import Objects, Values
@@ -56,7 +57,8 @@ class Call:
     ) -> None:
         self.jobs, self.experience, self.source, self.is_training = jobs, experience, source, is_training
         self.objects = Objects(experience, is_training, self._recompute)
-        self.tracer = self.objects.tracer = Tracer(step, jobs.pooling, experience, self.objects.tripwire.disarm)
+        cards = Cards() if jobs.options.device else None
+        self.tracer = self.objects.tracer = Tracer(step, jobs.pooling, experience, self.objects.tripwire.disarm, cards)
         self.updates = Updates(self.tracer, source, axis, is_training, self.objects.reading)
         self.model_sha256 = ""  # once a training call has ended
         self.is_done = False  # whether the user's objects are their own again

@@ -12,6 +12,7 @@ from dlnode._refusals import TranslationError, warn
 from dlnode._run._options import Options
 from dlnode._run._workspace import Workspace
 from dlnode.torch._call import Call
+from dlnode.torch._cuda._stand_ins import standing_in
 from dlnode.torch._jobs import Jobs
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._tracer import Experience
@@ -26,6 +27,9 @@ class Cluster(Options):
             for loss in cluster.train(step, loader):
                 print(loss.item())
 
+    With `device=`, the script may put its tensors on a card. If this machine has none, the CPU stands in for it from
+    the creation of the cluster until it is closed, and `torch.cuda.is_available()` stays False.
+
     Attributes:
         model_sha256: A hash of the parameters and buffers that the last call of `train` has used, as it has left them.
             It is the same wherever the model was trained. It is empty unless that call has reached its end.
@@ -38,15 +42,29 @@ class Cluster(Options):
         require_supported_release()
         self._session: _Session | None = None
         self.model_sha256 = ""
+        self._end_stand_ins: Callable[[], Any] | None = None
+        self._open()
+
+    def _open(self) -> None:
+        if self.device and not self._end_stand_ins:
+            stand_ins = contextlib.ExitStack()
+            stand_ins.enter_context(standing_in())
+            self._end_stand_ins = weakref.finalize(self, stand_ins.close)
 
     def __enter__(self) -> Cluster:
+        self._open()
         return self
 
     def __exit__(self, kind: Any, error: BaseException | None, traceback: Any) -> None:
         session, self._session = self._session, None
-        if session:
-            self._finalizer.detach()
-            session.close(error)
+        end_stand_ins, self._end_stand_ins = self._end_stand_ins, None
+        try:
+            if session:
+                self._finalizer.detach()
+                session.close(error)
+        finally:
+            if end_stand_ins:
+                end_stand_ins()
 
     def close(self) -> None:
         """End the nodes of a cluster that is used without `with`. A later call starts new ones."""
@@ -79,6 +97,7 @@ class Cluster(Options):
             raise TypeError(f"the second argument must be an iterable of batches, not a {type(batches).__name__}")
         if not isinstance(axis, int) or axis < 0:
             raise ValueError(f"batch_axis={axis!r} is not allowed (want an integer of at least 0)")
+        self._open()
         if not self._session:
             self._session = _Session(self.updated())
             self._finalizer = weakref.finalize(self, self._session.close, None)

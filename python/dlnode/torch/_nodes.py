@@ -102,7 +102,7 @@ class Nodes:
         state_bytes = 4 * sum(math.prod(slot.shape) for slot in form.slots)
         wanted = min(_SAVES_PER_STATE * state_bytes, shutil.disk_usage(run.path).free // _SHARE_OF_DISK)
         self.writer = _blocks.Writer(run.path, _blocks.Layout([], True, True), max(_blocks.LEAST_SAVE_BYTES, wanted))
-        self.states = States(run.path, History(run.path))
+        self.states = States(run.path, History(run.path), options.placement)
         self.states.find_base()
         self._hashing = ThreadPoolExecutor(_HASHING_THREADS)
         self._events: _events.Events | None = _events.Events(run.path, options.placement, has_batch_logs=True)

@@ -184,7 +184,10 @@ class Objects:
 
 
 def _differs(tensor: torch.Tensor | None, value: torch.Tensor | None) -> bool:
-    if tensor is None or value is None or torch.equal(tensor, value):
+    if tensor is None or value is None:
+        return False
+    tensor = tensor.detach().cpu()
+    if torch.equal(tensor, value):
         return False
     return not torch.allclose(tensor, value.to(tensor.dtype), 0, 0, equal_nan=True)
 
@@ -192,6 +195,6 @@ def _differs(tensor: torch.Tensor | None, value: torch.Tensor | None) -> bool:
 def _assign(tensor: torch.Tensor, value: torch.Tensor) -> None:
     """Write in place, so that all aliases get the value."""
     if 0 in tensor.stride() or tensor.is_inference():
-        tensor.data = value.to(tensor.dtype, copy=True)
+        tensor.data = value.to(tensor.device, tensor.dtype, copy=True)
     else:
         tensor.detach().copy_(value)

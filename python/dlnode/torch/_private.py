@@ -21,6 +21,7 @@ MODULE_MEMBERS = "_parameters", "_buffers", "_modules"  # the dictionaries whose
 LAST_RATES = "_last_lr"  # the list that get_last_lr of a scheduler returns
 SCHEDULER_COUNTERS = "last_epoch", "_step_count"
 HAS_STEPPED = "_opt_called"  # an attribute of an optimizer
+PARSE_TO = "_parse_to"  # the function that reads the arguments of Module.to
 
 
 def ignoring_subclasses() -> Any:
@@ -30,6 +31,22 @@ def ignoring_subclasses() -> Any:
 
 def without_function_modes() -> Any:
     return torch._C.DisableTorchFunction()
+
+
+def push_function_mode(mode: Any) -> None:
+    torch._C._push_on_torch_function_stack(mode)
+
+
+def remove_function_mode(mode: Any) -> None:
+    """Take a mode from any place in this thread's stack, if it is there."""
+    modes = [torch._C._pop_torch_function_stack() for _ in range(torch._C._len_torch_function_stack())]
+    for other in reversed(modes):
+        if other is not mode:
+            push_function_mode(other)
+
+
+def import_compiler() -> None:
+    importlib.import_module("torch._dynamo")
 
 
 class Signature(NamedTuple):

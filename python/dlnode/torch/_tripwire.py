@@ -49,6 +49,10 @@ def _trip(tensor: torch.Tensor) -> torch.Tensor:
     return tensor
 
 
+def _has_memory(tensor: torch.Tensor) -> bool:
+    return bool(tensor.is_cpu or tensor.is_cuda)
+
+
 def _disarm(tensor: torch.Tensor) -> None:
     if _armed.pop(id(tensor), None):
         tensor.__class__ = type(tensor).__base__
@@ -75,7 +79,7 @@ class Tripwire[T]:
         tags = {id(tensor.untyped_storage()): tag for tensor, tag in self._tensors.values()}
         everything, kinds = gc.get_objects(), {torch.Tensor, torch.nn.Parameter}
         tensors = itertools.compress(everything, map(kinds.__contains__, map(type, everything)))
-        dense = (x for x in tensors if x.layout == torch.strided and x.is_cpu and id(x) not in self._tensors)
+        dense = (x for x in tensors if x.layout == torch.strided and _has_memory(x) and id(x) not in self._tensors)
         aliases = {id(x): (x, tags[id(x.untyped_storage())]) for x in dense if id(x.untyped_storage()) in tags}
         self._tensors |= aliases
         self._aliases = set(aliases)

@@ -42,7 +42,7 @@ class Follower:
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
         self.progress = Progress(t.epochs, hooks.verbose)
         self.history = History(run.path)
-        self.states = States(run.path, self.history)
+        self.states = States(run.path, self.history, placement)
         self.batches = BatchLogs(t, run.optimizer_step, hooks, self._load_step, self.progress.say)
         self.epochs = EpochCallbacks(t, run, self.history, hooks, self.progress, self.batches, self._show_batches)
         self.end: _events.End | None = None  # once the program has reported it

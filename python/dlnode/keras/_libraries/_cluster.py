@@ -28,6 +28,8 @@ def fit(model: keras.Model, *args: Any, **kwargs: Any) -> keras.callbacks.Histor
     The keyword arguments of `Cluster`, such as `hosts`, `nodes` and `dir`, say where the model trains. Within a
     `Cluster`, they default to its own. Otherwise one process trains on all cores.
 
+    `device="cuda"` trains on NVIDIA cards. With any `device`, the step is traced, so all its values give one model.
+
     Returns:
         Keras' `History`. Its attribute `model_sha256` is the same wherever the model was trained.
 

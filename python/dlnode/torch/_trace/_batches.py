@@ -10,7 +10,7 @@ from dlnode._refusals import TranslationError
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._numbers import is_plain
-from dlnode.torch._trace._tensors import HALVES, dtype_of
+from dlnode.torch._trace._tensors import HALVES, card_of, dtype_of
 
 _HUGE_FROM = 4 << 20  # bytes of an array
 
@@ -18,12 +18,13 @@ _HUGE_FROM = 4 << 20  # bytes of an array
 class Batch:
     """Its tensors and numbers are inputs of the step. Its booleans and single texts select a trace.
 
-    It has copies of the tensors, since a source may reuse them. Each has its samples first in memory.
+    It has copies of the tensors on the CPU, since a source may reuse them. Each has its samples first in memory.
     """
 
     def __init__(self, given: Any, axis: int) -> None:
         self.axis, self.has_halves = axis, False
         self.tensors: list[torch.Tensor] = []
+        self.cards: list[torch.device | None] = []  # from which they have come
         self.numbers: list[float] = []
         form: list[Any] = []
         self.nest = map_leaves(lambda leaf: self._take(leaf, form), given, form)
@@ -36,7 +37,8 @@ class Batch:
     def _take(self, leaf: Any, form: list[Any]) -> Any:
         if isinstance(leaf, np.ndarray) and leaf.dtype.kind in "biuf":
             leaf = torch.tensor(np.ascontiguousarray(leaf).reshape(leaf.shape))
-        if isinstance(leaf, torch.Tensor) and leaf.layout == torch.strided and leaf.device.type == "cpu":
+        if isinstance(leaf, torch.Tensor) and leaf.layout == torch.strided and (leaf.is_cpu or leaf.is_cuda):
+            self.cards.append(card_of(leaf))
             self.has_halves |= leaf.dtype in HALVES
             dtype = torch.float32 if leaf.dtype in HALVES else leaf.dtype
             self.tensors.append(_copy(leaf.detach(), dtype).requires_grad_(leaf.requires_grad))
@@ -65,7 +67,7 @@ def _copy(tensor: torch.Tensor, dtype: torch.dtype) -> torch.Tensor:
     """A large copy gets its memory from NumPy, which asks for huge pages. Page faults would take most of the time."""
     size = tensor.numel() * dtype.itemsize
     if size < _HUGE_FROM:
-        return tensor.to(dtype, copy=True)
+        return tensor.to("cpu", dtype, copy=True)
     memory = torch.from_numpy(np.empty(size, "uint8")).view(dtype)
     return memory.as_strided(tensor.shape, torch.empty_like(tensor, device="meta").stride()).copy_(tensor)
 

@@ -27,6 +27,8 @@ from dlnode.torch._trace._recorder import Recorder
 
 POOLED_BATCHES = "pooled_batches"  # a key of each parameter group, so that a state_dict has the progress of the warm-up
 
+_KERNELS = "capturable", "foreach", "fused"  # the settings that only choose how PyTorch computes an update
+
 
 class Optimizers:
     def __init__(self, recorder: Recorder, known: Sequence[Any], pooling: Pooling | None) -> None:
@@ -85,7 +87,7 @@ class Optimizers:
             raise TranslationError(f"{Place.here()}: dlnode cannot find this optimizer before the step runs. {remedy}")
         self._running.append(stack := contextlib.ExitStack())
         for group in optimizer.param_groups:
-            stack.enter_context(_changed(group, {name: False for name in ("foreach", "fused") if name in group}))
+            stack.enter_context(_changed(group, {name: False for name in _KERNELS if name in group}))
             if len(self._running) == 1:
                 self._mark_gradients(group["params"])
                 stack.enter_context(_changed(group, self._pooled_settings(optimizer, group)))

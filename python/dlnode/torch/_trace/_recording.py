@@ -17,6 +17,7 @@ from dlnode._graph._functions import UNSUPPORTED, Function, Unsupported, Value
 from dlnode._graph._prune import pruned, used_inputs
 from dlnode._refusals import TranslationError, require
 from dlnode._run._pooling import Pooling
+from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._rules._table import BATCH, NUMBER, POOLED, RANDOM, VARIABLE
 from dlnode.torch._trace import _functions, _numbers
@@ -43,6 +44,7 @@ class Subject:
     step: Callable[[Any], Any]
     pooling: Pooling | None
     variables: Variables
+    cards: Cards | None  # if the step may use CUDA
     lifted: frozenset[str] = frozenset()  # the paths of the Python numbers that are inputs, and not constants
     converting: list[dict[str, Any]] = field(default_factory=list)  # the modules that apply `float` or `int` to tensors
 
@@ -99,7 +101,11 @@ class Recording:
             stack.enter_context(self._schedulers())
             for variables in self.subject.converting:
                 stack.enter_context(_numbers.converting(variables))
-            with _functions.recording(functions), self.observer.observing():
+            stack.enter_context(_functions.recording(functions))
+            if self.subject.cards:
+                given = zip(self._tensors, self.batch.cards)
+                stack.enter_context(self.subject.cards.redirecting(x for (x, _, _), card in given if not card))
+            with self.observer.observing():
                 self.returned = self.subject.step(argument)
         self._end_phase()
         self.after = self._after()
@@ -277,6 +283,7 @@ class Recording:
             disposable={variable for variable, value in writes.items() if self._is_disposable(variable, value)},
             optimizers=list(dict.fromkeys(self.optimizers.stepped)),
             functions=self.observer.functions,
+            cards=self.subject.cards.cards_of(self.returned) if self.subject.cards else [],
         )
 
     def _written(self) -> dict[str, tuple[torch.Tensor, Value]]:

@@ -118,6 +118,7 @@ class Trace:
     disposable: set[Variable]  # those of `writes` that cost much, and seldom matter: gradients and activations
     optimizers: list[Any]
     functions: list[Any]  # identifies its Python code
+    cards: list[torch.device | None]  # on which the loop gets each leaf of `returned`; empty without device=
 
     def __post_init__(self) -> None:
         self.step = functools.cache(lambda dropped: Step(self, dropped))
@@ -160,7 +161,7 @@ class Trace:
 
     def result(self, batch: Batch, own: Sequence[float], common: Sequence[float]) -> Any:
         """Return what the step returns for a batch, given the values that the nodes have reported."""
-        results, start = iter(self.results), 1
+        results, cards, start = iter(self.results), iter(self.cards), 1
 
         def leaf(traced: Any) -> Any:
             nonlocal start
@@ -176,7 +177,11 @@ class Trace:
             tensor = torch.tensor(values, dtype=torch.float64, device="cpu").to(traced.dtype).view(traced.shape)
             return tensor.item() if result.is_number else tensor
 
-        return map_leaves(leaf, self.returned)
+        return map_leaves(lambda traced: _moved(leaf(traced), next(cards, None)), self.returned)
+
+
+def _moved(leaf: Any, card: torch.device | None) -> Any:
+    return leaf.to(card) if card and isinstance(leaf, torch.Tensor) else leaf
 
 
 def _described(function: Function) -> list[Any]:

@@ -28,6 +28,11 @@ NEEDS_VALUE = (
     "the step needs the value of a tensor in Python, as `if loss > 1` or a log message does. "
     "Return the tensor to the loop, or use torch.where"
 )
+_ON_CPU = "Keep the model and the data on the CPU"
+_ON_CARD = (
+    "With dlnode.torch, pass device= to Cluster, and keep the tensor in a variable that the step names. "
+    "With Keras, set KERAS_TORCH_DEVICE=cpu"
+)
 
 
 def dtype_of(tensor: Tensor) -> str:
@@ -35,6 +40,10 @@ def dtype_of(tensor: Tensor) -> str:
     if name not in TYPES:
         raise Unsupported(f"the type {name}")
     return TYPES[name]
+
+
+def card_of(tensor: Tensor) -> torch.device | None:
+    return tensor.device if tensor.is_cuda else None
 
 
 def key_of(tensor: Tensor) -> Key:
@@ -149,7 +158,7 @@ class Tensors:
 
     def _add_outside(self, tensor: Tensor) -> None:
         if tensor.device.type != "cpu":
-            raise Unsupported(f"a tensor on {tensor.device}", "Keep the model and the data on the CPU")
+            raise Unsupported(f"a tensor on {tensor.device}", _ON_CARD if tensor.is_cuda else _ON_CPU)
         if tensor.dtype in HALVES:
             raise Unsupported(f"a state of the type {tensor.dtype}", "Call model.float()")
         if not tensor.numel():

@@ -9,6 +9,7 @@ Python computes the next values of such numbers, and of counters in tensors, by 
 """
 
 import collections
+import contextlib
 import time
 import warnings
 from collections.abc import Callable
@@ -25,6 +26,7 @@ from dlnode._patching import without_collections
 from dlnode._refusals import DifferenceWarning, TranslationError, require
 from dlnode._run._pooling import Pooling
 from dlnode.torch import _private
+from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._check import Check
@@ -75,12 +77,17 @@ class Taken:
 
 
 class Tracer:
-    """`touching` is called before a trace uses the user's tensors."""
+    """`touching` is called before a trace uses the user's tensors. With `cards`, the step may use CUDA."""
 
     def __init__(
-        self, step: Callable[[Any], Any], pooling: Pooling | None, experience: Experience, touching: Callable[[], None]
+        self,
+        step: Callable[[Any], Any],
+        pooling: Pooling | None,
+        experience: Experience,
+        touching: Callable[[], None],
+        cards: Cards | None = None,
     ) -> None:
-        self.subject, self.experience, self.touching = Subject(step, pooling, Variables()), experience, touching
+        self.subject, self.experience, self.touching = Subject(step, pooling, Variables(), cards), experience, touching
         self.of_batches: set[Variable] = set()  # those that a trace has given values of its batch or of its noise
         self.variables = self.subject.variables
         self.names: frozenset[str] = frozenset()  # of all that the step's code may read
@@ -273,6 +280,23 @@ class Tracer:
         require(self._misses <= _MOST_MISSES, self._cause)
         self.touching()
         self._set_counters()
+        with self._on_cpu(batch):
+            recording, trace = self._new_trace(batch)
+        self.snapshot = recording.before
+        numbers = self._replay(trace, batch, is_new=True)
+        assert numbers is not None, "a new trace holds for its own batch"
+        self._remember(recording, trace)
+        self.seconds += time.monotonic() - began
+        return trace, numbers
+
+    def _on_cpu(self, batch: Batch) -> contextlib.AbstractContextManager[None]:
+        if not self.subject.cards:
+            return contextlib.nullcontext()
+        tensors = [*self.subject.snapshot().tensors.values(), *self._placeholders.values()]
+        return self.subject.cards.on_cpu(tensors, batch.cards)
+
+    def _new_trace(self, batch: Batch) -> tuple[Recording, Trace]:
+        """Call the step, and leave Python as it was before."""
         recording = Recording(self.subject, batch)
         try:
             recording.run()
@@ -283,16 +307,13 @@ class Tracer:
             trace = recording.trace(set(self._counters))
             self._admit(recording, trace)
             self._share_placeholders(trace)
+            if self.subject.cards:
+                self.subject.cards.adopt(trace.before, trace.after, self.variables.unnamed)
         except BaseException:
             recording.undo()
             raise
         recording.undo_in_python()
-        self.snapshot = recording.before
-        numbers = self._replay(trace, batch, is_new=True)
-        assert numbers is not None, "a new trace holds for its own batch"
-        self._remember(recording, trace)
-        self.seconds += time.monotonic() - began
-        return trace, numbers
+        return recording, trace
 
     def _share_placeholders(self, trace: Trace) -> None:
         """Let the traces for all shapes leave the same gradients and activations, so that each keeps little memory."""
