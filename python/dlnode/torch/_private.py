@@ -45,6 +45,13 @@ def remove_function_mode(mode: Any) -> None:
             push_function_mode(other)
 
 
+def capturable_on_cpu() -> list[tuple[Any, dict[str, Any]]]:
+    """Return the modules of the optimizers, each with the attributes by which it accepts capturable=True on the CPU."""
+    name = "_get_capturable_supported_devices"
+    modules = (module for path, module in list(sys.modules.items()) if path.startswith("torch.optim."))
+    return [(module, {name: lambda supports_xla=True: ["cpu"]}) for module in modules if name in vars(module)]
+
+
 def import_compiler() -> None:
     importlib.import_module("torch._dynamo")
 

@@ -20,7 +20,7 @@ NO_CARD = AssertionError, RuntimeError  # by the build of PyTorch
 
 
 def attributes() -> list[dict[str, Any]]:
-    modules = torch, torch.cuda, torch.cuda.amp.common, torch.serialization
+    modules = torch, torch.cuda, torch.cuda.amp.common, torch.serialization, sys.modules["torch.optim.adam"]
     return [dict(vars(module)) for module in modules]
 
 
@@ -126,6 +126,15 @@ def test_the_functions_of_cuda() -> None:
         assert isinstance(generator, torch.Generator) and isinstance(torch.default_generator, torch.Generator)
         drawn = torch.rand(2, device="cuda", generator=generator)
     assert torch.equal(drawn, torch.rand(2, generator=torch.Generator().manual_seed(3)))
+
+
+@pytest.mark.parametrize("setting", ["fused", "capturable"])
+def test_an_optimizer_for_a_card_also_steps_outside_of_a_call(setting: str) -> None:
+    with Cluster(device="cuda"):
+        weight = torch.zeros(2, device="cuda", requires_grad=True)
+        weight.sum().backward()
+        torch.optim.Adam([weight], 0.5, **{setting: True}).step()
+    torch.testing.assert_close(weight, torch.full([2], -0.5))
 
 
 def test_autocast_gets_the_warning_that_it_gets_with_a_card() -> None:

@@ -94,6 +94,7 @@ def _replacements() -> list[tuple[Any, dict[str, Any]]]:
         (torch.cuda.amp.common, {"amp_definitely_not_available": _returning(False)}),  # for autocast and GradScaler
         (torch.serialization, {"default_restore_location": restore_on_cpu}),
         (torch, {"Generator": _generator_class(), "set_default_device": lambda device: set_default(on_cpu(device))}),
+        *_private.capturable_on_cpu(),
     ]
 
 
