@@ -24,13 +24,16 @@ type Tuning struct {
 	IsSmall bool
 }
 
-// manyThreads returns how many threads keep a card busy.
-func (o Tuning) manyThreads() int {
+// unlessSmall returns a limit of the compiler. A test gets another, so that small tensors reach the code beyond it.
+func (o Tuning) unlessSmall(usual, small int) int {
 	if o.IsSmall {
-		return 1
+		return small
 	}
-	return 1 << 15
+	return usual
 }
+
+// manyThreads returns how many threads keep a card busy.
+func (o Tuning) manyThreads() int { return o.unlessSmall(1<<15, 1) }
 
 // Code is a compiled graph. It is immutable, and does not depend on the card.
 type Code struct {
@@ -38,8 +41,6 @@ type Code struct {
 	Kernels []string
 	// ArenaBytes is the memory of the temporary values, and ConstantBytes that of the constants.
 	ArenaBytes, ConstantBytes int
-	// OnHost lists the operations that package plain computes.
-	OnHost []program.Code
 
 	constants []*tensor
 	sections  [][]*group
@@ -76,14 +77,12 @@ func Compile(source *device.Graph, options Tuning) (_ *Code, err error) {
 	var emitters errgroup.Group
 	emitters.SetLimit(runtime.GOMAXPROCS(0))
 	for own := range allGroups(groups) {
-		if c := own.control(); c == nil {
+		if own.control() == nil {
 			emitters.Go(func() (err error) {
 				defer catch(&err)
 				emit(own, options)
 				return nil
 			})
-		} else if len(c.op.Bodies) == 0 {
-			p.OnHost = append(p.OnHost, c.op.Code)
 		}
 	}
 	if err := emitters.Wait(); err != nil {
@@ -133,7 +132,7 @@ func (g *graph) lowerGraph(source *device.Graph) []*group {
 func catch(err *error) {
 	switch r := recover(); r {
 	case nil:
-	case ptx.ErrRange, ErrDiverges:
+	case ptx.ErrRange:
 		*err = fmt.Errorf("compiling for a GPU: %w", r.(error))
 	default:
 		panic(r)

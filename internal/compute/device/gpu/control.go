@@ -1,7 +1,6 @@
 package gpu
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
@@ -9,18 +8,16 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program/strided"
 )
 
-// ErrDiverges reports a loop or a branch in which the microbatches may take different ways.
-var ErrDiverges = errors.New("a condition depends on the microbatch")
-
-// A control is an operation that the host directs: a While, a Conditional, or one that package plain computes.
+// A control is a While or a Conditional. The host directs it, unless it is a loop whose iterations are known.
 type control struct {
 	op         *program.Op
 	bodies     [][]*group
-	flag       *tensor // the condition or the index
-	iterations int     // of a While, if isCounted
+	iterations int // of a While, if isCounted
 	isCounted  bool
 
-	operands, results []view // of package plain
+	// flag is the condition or the index. A counted loop has none: a launch that reuses memory waits only for the
+	// last tensor there, so some launch must write each tensor in the arena.
+	flag *tensor
 }
 
 // canFail reports whether a run must include the control, since a loop in it may exceed its bound.
@@ -53,29 +50,6 @@ func share(views ...view) {
 	}
 }
 
-// needsHost reports whether an operation has no kernel.
-func needsHost(op *program.Op, args []view) bool {
-	switch op.Code {
-	case program.Remainder:
-		return args[0].of.typ.IsFloat()
-	case program.Erf, program.Erfc:
-		return args[0].of.typ == program.Float64
-	case program.Sort, program.TopK:
-		return args[0].Len()*args[0].Dims[sortedAxis(op)] > mostPairs
-	}
-	return false
-}
-
-func (g *graph) onHost(op *program.Op, args []view) []view {
-	c := &control{op: op}
-	for _, arg := range args {
-		c.operands = append(c.operands, g.copy(arg).pin().as(arg.Dims...))
-	}
-	c.results = g.newArrays(op.Results, args[0].copies())
-	g.addControl(c, c.operands, c.results)
-	return c.results
-}
-
 func (c *compiler) newArrays(shapes []program.Shape, copies int) (views []view) {
 	for _, s := range shapes {
 		views = append(views, c.newTensor(s.Type, copies*s.Len()).as(withCopies(copies, s.Dims)...))
@@ -83,9 +57,34 @@ func (c *compiler) newArrays(shapes []program.Shape, copies int) (views []view) 
 	return views
 }
 
+// eachCopy lowers a control once for each copy, since the copies may take different ways through it.
+func (g *graph) eachCopy(args []view, lower func(args []view) []view) (results []view) {
+	copies := mostCopies(args)
+	all := make([][]view, copies)
+	for number := range all {
+		own := make([]view, len(args))
+		for i, v := range args {
+			own[i] = v.with(v.Sliced(0, number%v.copies(), 1, 1))
+		}
+		all[number] = lower(own)
+	}
+	for i, first := range all[0] {
+		if first.Len() == 0 {
+			results = append(results, first)
+			continue
+		}
+		var parts []view
+		for _, own := range all {
+			parts = append(parts, own[i])
+		}
+		results = append(results, g.concatenate(withCopies(copies, first.Dims[1:]), 0, parts))
+	}
+	return results
+}
+
 func (g *graph) conditional(op *program.Op, args []view) []view {
 	if args[0].copies() > 1 {
-		panic(ErrDiverges)
+		return g.eachCopy(args, func(own []view) []view { return g.conditional(op, own) })
 	}
 	share(args[1:]...)
 	c, results := &control{op: op, flag: g.copy(args[0]).pin()}, g.newArrays(op.Results, mostCopies(args))
@@ -130,16 +129,17 @@ func (g *graph) while(op *program.Op, args []view, constants []program.Tensor) [
 		}
 	}
 
-	c := &control{op: op, flag: g.newTensor(program.Bool, 1), bodies: make([][]*group, 2)}
-	c.bodies[1] = body.finish(strided.Pick(outputs, changing), strided.Pick(state, changing))
-	if c.iterations, c.isCounted = count, isCounted; !isCounted {
+	c := &control{op: op, bodies: make([][]*group, 2), iterations: count, isCounted: isCounted}
+	if !isCounted {
 		test := g.newGraph()
 		holds := test.lower(condition, state)
 		if holds[0].copies() > 1 {
-			panic(ErrDiverges)
+			return g.eachCopy(args, func(own []view) []view { return g.while(op, own, constants) })
 		}
+		c.flag = g.newTensor(program.Bool, 1)
 		c.bodies[0] = test.finish(holds, []view{c.flag.as(1)})
 	}
+	c.bodies[1] = body.finish(strided.Pick(outputs, changing), strided.Pick(state, changing))
 	for _, i := range changing {
 		state[i].of.home = g.copy(args[i].spread(state[i].copies())).pin()
 		args[i] = state[i].of.home.as(state[i].Dims...)

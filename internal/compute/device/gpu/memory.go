@@ -27,13 +27,8 @@ func (t *tensor) alignedBytes() int { return ceilDiv(max(t.bytes(), 1), alignmen
 func (g *group) roots() (roots []*tensor) {
 	for inner := range allGroups([]*group{g}) {
 		roots = append(roots, inner.args...)
-		if c := inner.control(); c != nil {
-			for _, v := range slices.Concat(c.operands, c.results) {
-				roots = append(roots, v.of.root())
-			}
-			if c.flag != nil {
-				roots = append(roots, c.flag.root())
-			}
+		if c := inner.control(); c != nil && c.flag != nil {
+			roots = append(roots, c.flag.root())
 		}
 	}
 	return roots

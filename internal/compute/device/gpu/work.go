@@ -221,19 +221,16 @@ func (w *work) direct(c *control) func(context.Context) error {
 	for i, groups := range c.bodies {
 		bodies[i] = w.record(groups)
 	}
-	switch c.op.Code {
-	case program.While:
+	if c.op.Code == program.While {
 		return func(ctx context.Context) error { return w.while(ctx, c, bodies[0], bodies[1]) }
-	case program.Conditional:
-		return func(ctx context.Context) error {
-			index, err := w.readFlag(c.flag)
-			if err != nil {
-				return err
-			}
-			return bodies[min(index, uint32(len(bodies)-1))].run(ctx)
-		}
 	}
-	return func(context.Context) error { return w.applyOnHost(c) }
+	return func(ctx context.Context) error {
+		index, err := w.readFlag(c.flag)
+		if err != nil {
+			return err
+		}
+		return bodies[min(index, uint32(len(bodies)-1))].run(ctx)
+	}
 }
 
 func (w *work) readFlag(t *tensor) (uint32, error) {
@@ -259,29 +256,4 @@ func (w *work) while(ctx context.Context, c *control, condition, body sequence) 
 		}
 	}
 	return context.Cause(ctx)
-}
-
-func (w *work) applyOnHost(c *control) error {
-	for number := range c.results[0].copies() {
-		memory := func(v view) device.Buffer { return w.memory(v.of).Slice(number*v.shape().Bytes(), v.shape().Bytes()) }
-		var args, results []program.Tensor
-		for i, v := range c.operands {
-			args = append(args, program.NewTensor(v.shape()))
-			w.device.Read(args[i].Data, memory(v))
-		}
-		if err := w.device.Wait(); err != nil {
-			return err
-		}
-		for _, v := range c.results {
-			results = append(results, program.NewTensor(v.shape()))
-		}
-		scratch := program.NewTensor(program.Uint8.Of(plain.ScratchBytes(c.op, program.ShapesOf(args))))
-		if err := plain.Apply(c.op, args, results, scratch.Data, nil); err != nil {
-			return err
-		}
-		for i, v := range c.results {
-			w.device.Write(memory(v), results[i].Data)
-		}
-	}
-	return nil
 }
