@@ -14,11 +14,8 @@ import (
 func Chosen(elements int) []reference.Case {
 	cases := []reference.Case{
 		reference.Products(70, 33, 50), reference.LongSums(2500), sections(),
-		reference.Winograd(17, 16, 1).Case(), reference.Winograd(2, 9, 3).Case(), reference.Winograd(3, 8, 1).Stacked(3).Case(),
-		reference.Checksum(1 << 15), reference.Checksum(1<<15, 1), reference.Checksum(1<<15, 2048, -3, 70001, 0, -40000, 2049),
-	}
-	for _, typ := range program.Types() {
-		cases = append(cases, reference.Elementwise(typ, elements))
+		reference.Checksum(1 << 15), reference.Checksum(1<<15, 1),
+		reference.Checksum(1<<15, 2048, -3, 70001, 0, -40000, 2049),
 	}
 	for _, bits := range []int{0, 4, 8} {
 		for kind := range 3 {
@@ -28,7 +25,17 @@ func Chosen(elements int) []reference.Case {
 			}))
 		}
 	}
-	return cases
+	for _, c := range []reference.Call{
+		reference.Winograd(17, 16, 1), reference.Winograd(2, 9, 3), reference.Winograd(3, 8, 1).Stacked(3),
+		reference.Lines(program.Float32, 700), reference.Lines(program.Int8, 300),
+		reference.Embedding(3, 150, 50, 12, 1), reference.Embedding(2, 70, 20, 5, 3),
+	} {
+		cases = append(cases, c.Case())
+	}
+	for _, typ := range program.Types() {
+		cases = append(cases, reference.Elementwise(typ, elements))
+	}
+	return append(cases, controls()...)
 }
 
 // sections is a graph whose second section uses a value of the first, and what the host has made of its result.

@@ -59,8 +59,9 @@ func TestRandomFunctionsHaveTheBitsOfPlain(t *testing.T) {
 func TestTheSuitePasses(t *testing.T) {
 	t.Parallel()
 	c := openCard(t)
-	for i, of := range devicetest.Chosen(*elements) {
-		compare(t, c, gpu.Tuning{IsSmall: i%2 == 1}, of)
+	for _, of := range devicetest.Chosen(*elements) {
+		compare(t, c, gpu.Tuning{}, of)
+		compare(t, c, gpu.Tuning{IsSmall: true}, of)
 	}
 }
 
