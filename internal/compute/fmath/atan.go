@@ -27,7 +27,7 @@ func Atan2(y, x float64) float64 {
 
 // eighthTurns returns n·π/4 for a power of two n.
 func eighthTurns(n float64) double {
-	return double{float64(n * (math.Pi / 4)), float64(n * 0x1.1a62633145c07p-55)}
+	return double{float64(n * (math.Pi / 4)), float64(n * QuarterPiRest)}
 }
 
 // atan returns the arc tangent of t from 0 to 1.

@@ -144,7 +144,7 @@ func TestErrorsAreBelowTheStatedBounds(t *testing.T) {
 		},
 		{
 			"Sin", 1,
-			func() (float64, float64) { return src.between(-largeAngle, largeAngle), 0 },
+			func() (float64, float64) { return src.between(-LargeAngle, LargeAngle), 0 },
 			func(x, _ float64) float64 { return Sin(x) },
 			func(x, _ float64) *big.Float { return bigSin(x, 0) },
 		},

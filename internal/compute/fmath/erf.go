@@ -2,6 +2,7 @@ package fmath
 
 import "math"
 
+// The constants of Erf and Erfc.
 const (
 	ErfSeriesMax = 0.75 // below it erf is a series, and from it on erfc is a continued fraction
 	ErfcMax      = 28   // erfc rounds to 0 from here on

@@ -2,13 +2,14 @@ package fmath
 
 import "math"
 
+// The constants of Exp.
 const (
-	ln2Hi = 6.93147180369123816490e-01 // upper 33 bits: k*ln2Hi is exact for |k| < 2^20
-	ln2Lo = 1.90821492927058770002e-10
-	log2e = 1.44269504088896338700e+00
+	Ln2Hi = 6.93147180369123816490e-01 // upper 33 bits: k*Ln2Hi is exact for |k| < 2^20
+	Ln2Lo = 1.90821492927058770002e-10
+	Log2e = 1.44269504088896338700e+00
 
-	expMax = 7.09782712893383973096e+02  // Exp overflows above
-	expMin = -7.45133219101941108420e+02 // Exp is 0 below
+	ExpMax = 7.09782712893383973096e+02  // Exp overflows above
+	ExpMin = -7.45133219101941108420e+02 // Exp is 0 below
 )
 
 // Exp returns e^x within 1 ulp. Exp(+Inf) = +Inf, Exp(-Inf) = 0, Exp(NaN) = NaN.
@@ -49,34 +50,29 @@ func exp(x, lo float64) float64 {
 	switch {
 	case x != x:
 		return math.Float64frombits(nan64)
-	case x > expMax:
+	case x > ExpMax:
 		return math.Inf(1)
-	case x < expMin:
+	case x < ExpMin:
 		return 0
 	}
-	k := math.Floor(float64(x*log2e) + 0.5)
-	hi := x - float64(k*ln2Hi)
-	lo = float64(k*ln2Lo) - lo
+	k := math.Floor(float64(x*Log2e) + 0.5)
+	hi := x - float64(k*Ln2Hi)
+	lo = float64(k*Ln2Lo) - lo
 	return scale(expReduced(hi, lo), int(k))
+}
+
+// ExpCoeff are P5 down to P1 of e_exp.c.
+var ExpCoeff = []float64{
+	4.13813679705723846039e-08, -1.65339022054652515390e-06, 6.61375632143793436117e-05,
+	-2.77777777770155933842e-03, 1.66666666666666657415e-01,
 }
 
 // expReduced returns e^(hi-lo), |hi| < 0.35, by the rational form of e_exp.c:
 // e^r = 1 + r + r*c/(2-c) with c = r - r²(P1 + r²(P2 + ...)).
 func expReduced(hi, lo float64) float64 {
-	const (
-		p1 = 1.66666666666666657415e-01
-		p2 = -2.77777777770155933842e-03
-		p3 = 6.61375632143793436117e-05
-		p4 = -1.65339022054652515390e-06
-		p5 = 4.13813679705723846039e-08
-	)
 	r := hi - lo
 	t := float64(r * r)
-	q := p4 + float64(t*p5)
-	q = p3 + float64(t*q)
-	q = p2 + float64(t*q)
-	q = p1 + float64(t*q)
-	c := r - float64(t*q)
+	c := r - float64(t*polynomial(t, ExpCoeff))
 	return 1 - ((lo - float64(r*c)/(2-c)) - hi)
 }
 

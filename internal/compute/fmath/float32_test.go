@@ -165,7 +165,7 @@ func TestTheCoefficientsOfExp32AreTheBest(t *testing.T) {
 	worst := 0.0
 	for r := -math.Ln2 / 2; r <= math.Ln2/2; r += 0x1p-16 {
 		p := 0.0
-		for _, c := range expCoeff32 {
+		for _, c := range ExpCoeff32 {
 			p = p*r + float64(c)
 		}
 		truth := math.Expm1(r)

@@ -19,6 +19,8 @@
 // fixed sequence of instructions that every SIMD unit has, so that their vector forms in internal/compute/kernel have
 // the same bits.
 //
+// The constants and coefficients are exported for the code generators that repeat the functions. Never modify them.
+//
 // Every function accepts every argument, including subnormal numbers and infinities. Except for FMA32 and ExpParts32,
 // the only NaN that they return is the canonical one: see [Quiet] and [Quiet32].
 //

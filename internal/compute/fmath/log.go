@@ -18,7 +18,7 @@ func Log(x float64) float64 {
 	s := f / (2 + f)
 	half := float64(float64(0.5*f) * f)
 	r := float64(s * (half + logTail(float64(s*s))))
-	return float64(k*ln2Hi) - ((half - (r + float64(k*ln2Lo))) - f)
+	return float64(k*Ln2Hi) - ((half - (r + float64(k*Ln2Lo))) - f)
 }
 
 // Log1p returns the natural logarithm of 1+x within 1 ulp. It keeps the sign of a zero.
@@ -33,24 +33,18 @@ func Log1p(x float64) float64 {
 	return logDouble(u.hi).add(double{u.lo / u.hi, 0}).hi
 }
 
+// The coefficients of the odd and of the even powers in logTail, the highest first.
+var (
+	LogOddCoeff = []float64{
+		1.479819860511658591e-01, 1.818357216161805012e-01, 2.857142874366239149e-01, 6.666666666666735130e-01,
+	}
+	LogEvenCoeff = []float64{1.531383769920937332e-01, 2.222219843214978396e-01, 3.999999999940941908e-01}
+)
+
 // logTail is the even part of log((1+s)/(1-s))/s - 2 in z = s².
 func logTail(z float64) float64 {
-	const (
-		l1 = 6.666666666666735130e-01
-		l2 = 3.999999999940941908e-01
-		l3 = 2.857142874366239149e-01
-		l4 = 2.222219843214978396e-01
-		l5 = 1.818357216161805012e-01
-		l6 = 1.531383769920937332e-01
-		l7 = 1.479819860511658591e-01
-	)
 	w := float64(z * z)
-	odd := l5 + float64(w*l7)
-	odd = l3 + float64(w*odd)
-	odd = l1 + float64(w*odd)
-	even := l4 + float64(w*l6)
-	even = l2 + float64(w*even)
-	return float64(z*odd) + float64(w*even)
+	return float64(z*polynomial(w, LogOddCoeff)) + float64(w*polynomial(w, LogEvenCoeff))
 }
 
 // split returns m in [√½, √2) and an integer k with x = m * 2^k, exactly, for a positive finite x.

@@ -2,11 +2,11 @@ package fmath
 
 import "math"
 
-// sqrtHalfBits32 are the bits of √½, the least significand that log32 works with.
-const sqrtHalfBits32 = 0x3f3504f3
+// SqrtHalfBits32 are the bits of √½, the least significand that log32 works with.
+const SqrtHalfBits32 = 0x3f3504f3
 
-// logCoeff32 define p in log(1+f) = f + f²·p(f), with a relative error of 2^-27.8 for 1+f from √½ to √2.
-var logCoeff32 = []float32{
+// LogCoeff32 define p in log(1+f) = f + f²·p(f), with a relative error of 2^-27.8 for 1+f from √½ to √2.
+var LogCoeff32 = []float32{
 	-0x1.38411cp-4, 0x1.085f38p-3, -0x1.0f3ffep-3, 0x1.226e36p-3, -0x1.5425c2p-3,
 	0x1.99a418p-3, -0x1.000432p-2, 0x1.55555p-2, -0x1.fffff8p-2,
 }
@@ -36,9 +36,9 @@ func log32(x, shift, correction float32) float32 {
 	case x > math.MaxFloat32:
 		return x
 	}
-	exponent := int32(math.Float32bits(x)-sqrtHalfBits32) >> 23
+	exponent := int32(math.Float32bits(x)-SqrtHalfBits32) >> 23
 	f := math.Float32frombits(math.Float32bits(x)-uint32(exponent<<23)) - 1
 	k := float32(exponent) + shift
-	small := FMA32(float32(polynomial32(f, logCoeff32)*f), f, FMA32(k, ln2Lo32, correction))
-	return FMA32(k, ln2Hi32, f+small)
+	small := FMA32(float32(polynomial32(f, LogCoeff32)*f), f, FMA32(k, Ln2Lo32, correction))
+	return FMA32(k, Ln2Hi32, f+small)
 }

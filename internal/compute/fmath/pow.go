@@ -24,7 +24,7 @@ func Pow(x, y float64) float64 {
 		return math.Inf(1)
 	}
 	l := logDouble(x)
-	if e := float64(l.hi * y); e > 2*expMax || e < 2*expMin {
+	if e := float64(l.hi * y); e > 2*ExpMax || e < 2*ExpMin {
 		return exp(e, 0)
 	}
 	l = l.mul(double{y, 0})
@@ -75,6 +75,13 @@ func Cbrt(x float64) float64 {
 // double is an unevaluated sum hi + lo with |lo| <= ulp(hi)/2: about 106 bits.
 type double struct{ hi, lo float64 }
 
+// What the nearest float64 lacks of 1/3, ln 2 and π/4.
+const (
+	ThirdRest     = 0x1.5555555555555p-56
+	Ln2Rest       = 0x1.abc9e3b39803fp-56
+	QuarterPiRest = 0x1.1a62633145c07p-55
+)
+
 // twoSum returns a + b exactly.
 func twoSum(a, b float64) double {
 	s := a + b
@@ -108,9 +115,9 @@ func logDouble(x float64) double {
 	s := double{m - 1, 0}.div(twoSum(m, 1))
 	z := s.mul(s)
 	tail := float64(float64(z.hi*z.hi) * atanhTail(z.hi))
-	sum := double{1, 0}.add(z.mul(double{1.0 / 3, 0x1.5555555555555p-56})).add(double{tail, 0})
+	sum := double{1, 0}.add(z.mul(double{1.0 / 3, ThirdRest})).add(double{tail, 0})
 	s = s.mul(sum)
-	ln2 := double{0x1.62e42fefa39efp-1, 0x1.abc9e3b39803fp-56}
+	ln2 := double{math.Ln2, Ln2Rest}
 	return ln2.mul(double{k, 0}).add(double{2 * s.hi, 2 * s.lo})
 }
 

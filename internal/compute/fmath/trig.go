@@ -2,9 +2,29 @@ package fmath
 
 import "math"
 
-// largeAngle is the greatest angle for which the reduction by π/2 in three words
+// LargeAngle is the greatest angle for which the reduction by π/2 in three words
 // of 33 bits is exact where it matters.
-const largeAngle = 1 << 20
+const LargeAngle = 1 << 20
+
+// π/2 as a sum.
+const (
+	HalfPi1 = 1.57079632673412561417e+00 // 33 bits
+	HalfPi2 = 6.07710050630396597660e-11 // the next 33
+	HalfPi3 = 2.02226624871116645580e-21 // the next 33
+	HalfPi4 = 8.47842766036889956997e-32 // the rest
+)
+
+// The coefficients of FreeBSD's k_sin.c and k_cos.c: S6 down to S1, and C6 down to C1.
+var (
+	SinCoeff = []float64{
+		1.58969099521155010221e-10, -2.50507602534068634195e-08, 2.75573137070700676789e-06,
+		-1.98412698298579493134e-04, 8.33333333332248946124e-03, -1.66666666666666324348e-01,
+	}
+	CosCoeff = []float64{
+		-1.13596475577881948265e-11, 2.08757232129817482790e-09, -2.75573143513906633035e-07,
+		2.48015872894767294178e-05, -1.38888888888741095749e-03, 4.16666666666666019037e-02,
+	}
+)
 
 // Sin returns the sine of x radians within 1 ulp. Sin(±0) = ±0, Sin of NaN or
 // ±Inf is NaN.
@@ -51,16 +71,10 @@ func quadrant(q int, r double) float64 {
 // reduce returns q and r with x = q*π/2 + r and |r| <= π/4 or hardly more
 // (Cody and Waite's method).
 func reduce(x float64) (q int, r double) {
-	const (
-		p1 = 1.57079632673412561417e+00 // 33 bits of π/2
-		p2 = 6.07710050630396597660e-11 // the next 33
-		p3 = 2.02226624871116645580e-21 // the next 33
-		p4 = 8.47842766036889956997e-32 // the rest
-	)
 	switch {
-	case x > largeAngle:
+	case x > LargeAngle:
 		return reduceLarge(x)
-	case x < -largeAngle:
+	case x < -LargeAngle:
 		q, r = reduceLarge(-x)
 		return -q, r.negated()
 	}
@@ -68,45 +82,22 @@ func reduce(x float64) (q int, r double) {
 	if k == 0 {
 		return 0, double{x, 0} // keeps -0
 	}
-	r = twoSum(x-float64(k*p1), -float64(k*p2))
-	return int(k), r.add(double{-float64(k * p3), -float64(k * p4)})
+	r = twoSum(x-float64(k*HalfPi1), -float64(k*HalfPi2))
+	return int(k), r.add(double{-float64(k * HalfPi3), -float64(k * HalfPi4)})
 }
 
 // sinReduced returns sin(x+lo) for |x| <= π/4 (FreeBSD's k_sin.c).
 func sinReduced(x, lo float64) float64 {
-	const (
-		s1 = -1.66666666666666324348e-01
-		s2 = 8.33333333332248946124e-03
-		s3 = -1.98412698298579493134e-04
-		s4 = 2.75573137070700676789e-06
-		s5 = -2.50507602534068634195e-08
-		s6 = 1.58969099521155010221e-10
-	)
 	z := float64(x * x)
-	r := s5 + float64(z*s6)
-	r = s4 + float64(z*r)
-	r = s3 + float64(z*r)
-	r = s2 + float64(z*r)
+	r, s1 := polynomial(z, SinCoeff[:5]), SinCoeff[5]
 	v := float64(z * x)
 	return x - ((float64(z*(float64(0.5*lo)-float64(v*r))) - lo) - float64(v*s1))
 }
 
 // cosReduced returns cos(x+lo) for |x| <= π/4 (FreeBSD's k_cos.c).
 func cosReduced(x, lo float64) float64 {
-	const (
-		c1 = 4.16666666666666019037e-02
-		c2 = -1.38888888888741095749e-03
-		c3 = 2.48015872894767294178e-05
-		c4 = -2.75573143513906633035e-07
-		c5 = 2.08757232129817482790e-09
-		c6 = -1.13596475577881948265e-11
-	)
 	z := float64(x * x)
-	r := c5 + float64(z*c6)
-	r = c4 + float64(z*r)
-	r = c3 + float64(z*r)
-	r = c2 + float64(z*r)
-	r = float64(z * (c1 + float64(z*r)))
+	r := float64(z * polynomial(z, CosCoeff))
 	half := float64(0.5 * z)
 	w := 1 - half
 	return w + ((1 - w - half) + (float64(z*r) - float64(x*lo)))

@@ -16,6 +16,12 @@ const (
 	weightB = 1 / (2 * squareB * (squareB - squareA))
 )
 
+// The constants from which another processor can repeat the transforms.
+const (
+	WinogradPointA, WinogradPointB                    = pointA, pointB
+	WinogradWeight0, WinogradWeightA, WinogradWeightB = weight0, weightA, weightB
+)
+
 // transform applies a small matrix to n vectors at once, count times. Element k of vector j is src[k*srcStep+j], and likewise in dst.
 // Both then advance by their next. n is a multiple of 16.
 //
