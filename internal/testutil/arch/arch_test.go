@@ -77,6 +77,8 @@ func TestEachRuleReportsCodeThatBreaksIt(t *testing.T) {
 		{"internal/engine/step/x.go", `import _ "github.com/dlnode/dlnode/internal/node/agent"`, "step may not import internal/node/agent"},
 		{"tune/x.go", `import _ "github.com/dlnode/dlnode/tune/search"`, "tune may not import tune/search"},
 		{"nn/x.go", `import _ "github.com/dlnode/dlnode/train"`, "nn may not import train"},
+		{"internal/engine/step/x.go", `import _ "github.com/dlnode/dlnode/internal/compute/device/gpu"`, "back end"},
+		{"internal/engine/traced/x.go", `import _ "github.com/dlnode/dlnode/internal/sys/card/remote"`, "back end"},
 		{"novel/x.go", ``, "package novel is in no layer"},
 		{"cluster/seeds.go", `import _ "github.com/hashicorp/memberlist"`, "may not be imported here"},
 		{"train/x.go", `import _ "google.golang.org/grpc/codes"`, "may not be imported here"},

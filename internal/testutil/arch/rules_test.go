@@ -68,6 +68,9 @@ var layers = map[string]string{
 // brake is the one test helper in the product: only test builds can switch it on.
 const brake = "internal/testutil/brake"
 
+// backEnds lists the folders that know a kind of processor. The engine knows only package device; its tests may use these.
+var backEnds = []string{"internal/compute/device/gpu", "internal/compute/ptx", "internal/sys/card"}
+
 // middle lists the packages of the middle layer, which may not import each other, not even in tests.
 var middle = []string{"cluster", "allreduce", "shard", "nn", "optim", "checkpoint", "dataset"}
 
@@ -89,7 +92,8 @@ var libraries = map[string][]string{
 	"golang.org/x/image":               {"internal/launch/chart/", "internal/data/picture/"},
 	"golang.org/x/text":                {"dataset/", "internal/data/", "internal/format/charset/", "internal/format/unicode15/"},
 	"github.com/bep/imagemeta":         {"internal/data/picture/"},
-	"golang.org/x/sync":                {"dataset/", "internal/interop/transformers/", "cmd/dlnode/", "internal/data/", "internal/engine/", "internal/launch/", "infer/"},
+	"golang.org/x/sync": {"dataset/", "internal/interop/transformers/", "cmd/dlnode/", "internal/data/",
+		"internal/engine/", "internal/launch/", "infer/", "internal/compute/device/gpu/"},
 	"gonum.org/v1/gonum": {"gonumblas/", "internal/compute/confidence/", "internal/recipe/similarity.go",
 		"cmd/dlnode/internal/bench/"},
 	"github.com/klauspost/compress": {"internal/net/packing/", "internal/node/pull/", "internal/data/compressed/",
@@ -116,7 +120,8 @@ var testLibraries = []string{
 // pure lists the pure packages, and the pure files of packages that have others.
 var pure = []string{
 	"internal/compute/rng/", "internal/compute/fmath/", "internal/compute/kernel/", "internal/compute/delta/", "internal/format/field/", "internal/node/speedup/", "internal/node/joining/",
-	"internal/compute/program/",
+	"internal/compute/program/", "internal/compute/crc/", "internal/compute/ptx/*.go",
+	"internal/compute/device/graph.go", "internal/compute/device/sum.go", "internal/engine/traced/graph*.go",
 	"internal/net/view/", "allreduce/*.go", "allreduce/exact/", "internal/net/packing/", "shard/", "nn/", "optim/", "tune/*.go", "dataset/augment/",
 	"internal/data/jpeg/", "internal/data/pixel/",
 	"checkpoint/snapshot.go", "checkpoint/manifest.go", "checkpoint/blob.go", "checkpoint/policy.go",
@@ -171,11 +176,17 @@ func importProblems(s source) (bad []string) {
 		case !ours:
 		case bothInMiddle(s.dir(), target):
 			bad = append(bad, s.at(pos, "%s and %s may not import each other", top(s.dir()), top(target)))
+		case !s.test && layer == "internal/engine" && isBackEnd(target):
+			bad = append(bad, s.at(pos, "the engine may not import the back end %s; use package device", target))
 		case !s.test && !slices.Contains(allowed, target) && !slices.Contains(allowed, layerOf(target)):
 			bad = append(bad, s.at(pos, "%s may not import %s", s.dir(), target))
 		}
 	})
 	return bad
+}
+
+func isBackEnd(dir string) bool {
+	return slices.ContainsFunc(backEnds, func(folder string) bool { return within(dir, folder) })
 }
 
 // withoutLibraries lists packages with the libraries that they must not link, by however many imports.
