@@ -4,20 +4,20 @@ import (
 	. "github.com/mmcloughlin/avo/build"
 	. "github.com/mmcloughlin/avo/operand"
 	. "github.com/mmcloughlin/avo/reg"
+
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
 // The constants of kernel/gate.go and fmath/exp32.go.
 const (
-	gateMagic     = 0x1.8p23 + 127
-	gateLog2e     = 0x1.715476p+0
-	gateLn2Hi     = 0x1.62e43p-1
-	gateLn2Lo     = -0x1.05c61p-29
+	gateMagic     = fmath.ExpMagic32
+	gateLog2e     = fmath.Log2e32
+	gateLn2Hi     = fmath.Ln2Hi32
+	gateLn2Lo     = fmath.Ln2Lo32
 	sigmoidLimit  = 87
 	gateTanhLimit = 10
 	signBit32     = 1 << 31
 )
-
-var gateCoeff = [5]float32{0x1.6e59d2p-10, 0x1.12347p-7, 0x1.555446p-5, 0x1.5554ap-3, 0.5}
 
 // gates replaces each x by its sigmoid and each y by its hyperbolic tangent, all in
 // turns, as kernel/gate.go does.
@@ -107,9 +107,9 @@ func (s isa) gateParts(x []VecVirtual) (q, two []VecVirtual) {
 		VPSLLD(U8(23), t, t)
 		VFNMADD231PS(s.all32(gateLn2Hi), k, r)
 		VFNMADD231PS(s.all32(gateLn2Lo), k, r)
-		q, two = append(q, s.all32(gateCoeff[0])), append(two, t)
+		q, two = append(q, s.all32(fmath.ExpCoeff32[0])), append(two, t)
 	}
-	for _, c := range gateCoeff[1:] {
+	for _, c := range fmath.ExpCoeff32[1:] {
 		next := s.all32(c)
 		for i, p := range q {
 			VFMADD213PS(next, x[i], p)

@@ -6,22 +6,11 @@ import (
 	. "github.com/mmcloughlin/avo/build"
 	. "github.com/mmcloughlin/avo/operand"
 	. "github.com/mmcloughlin/avo/reg"
+
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
 
-// The methods of this file follow their namesakes in package fmath, operation by operation. These are its constants.
-var (
-	logCoeff32 = []float32{
-		-0x1.38411cp-4, 0x1.085f38p-3, -0x1.0f3ffep-3, 0x1.226e36p-3, -0x1.5425c2p-3,
-		0x1.99a418p-3, -0x1.000432p-2, 0x1.55555p-2, -0x1.fffff8p-2,
-	}
-	erfCoeff32 = []float32{
-		0x1.4771fcp-14, -0x1.a3515ep-11, 0x1.53f224p-8, -0x1.b7f71ap-6, 0x1.ce2ce6p-4, -0x1.81273ep-2, 0x1.06eba8p-3,
-	}
-	erfcCoeff32 = []float32{
-		-0x1.e681eep-12, -0x1.8ccc9cp-11, 0x1.86e3bep-9, 0x1.a6056ep-8, -0x1.60035cp-6,
-		-0x1.2a7bap-5, 0x1.1e2d6p-2, -0x1.5fd38ep-1, 0x1.058672p0,
-	}
-)
+// The methods of this file follow their namesakes in package fmath, operation by operation.
 
 const (
 	expMax32       = 89
@@ -85,7 +74,7 @@ func (s isa) expReduce32(x bundle) (r, t bundle) {
 }
 
 func (s isa) expm1Reduced32(r bundle) bundle {
-	return s.fused(s.op(VMULPS, s.polynomial(r, gateCoeff[:]), r), r, r)
+	return s.fused(s.op(VMULPS, s.polynomial(r, fmath.ExpCoeff32), r), r, r)
 }
 
 func (s isa) powerFactors32(t bundle) (a, b bundle) {
@@ -113,7 +102,7 @@ func (s isa) log32(x, shift, correction bundle) bundle {
 	f := s.op(VSUBPS, s.op(VPSUBD, x, s.op(by(VPSLLD, U8(23)), exponent)), s.number(1))
 	k := s.op(VADDPS, s.op(VCVTDQ2PS, exponent), shift)
 	correction = s.fused(k, s.number(gateLn2Lo), correction)
-	small := s.fused(s.op(VMULPS, s.polynomial(f, logCoeff32), f), f, correction)
+	small := s.fused(s.op(VMULPS, s.polynomial(f, fmath.LogCoeff32), f), f, correction)
 	y := s.fused(k, s.number(gateLn2Hi), s.op(VADDPS, f, small))
 
 	zero := s.number(0)
@@ -125,7 +114,7 @@ func (s isa) log32(x, shift, correction bundle) bundle {
 func (s isa) erf32(x bundle) bundle {
 	tail := s.erfTail32(s.limited(s.abs(x), erfMax32))
 	a := s.abs(x) // again, for lack of registers
-	series, one := s.fused(s.polynomial(s.op(VMULPS, a, a), erfCoeff32), a, a), s.number(1)
+	series, one := s.fused(s.polynomial(s.op(VMULPS, a, a), fmath.ErfCoeff32), a, a), s.number(1)
 	return s.withSignOf(s.choose(less, a, one, series, s.op(VSUBPS, one, tail)), x)
 }
 
@@ -138,7 +127,7 @@ func (s isa) erfc32(x bundle) bundle {
 func (s isa) erfTail32(a bundle) bundle {
 	two := s.number(2)
 	over := s.op(VDIVPS, s.number(1), s.op(VADDPS, a, two))
-	ratio := s.op(VMULPS, s.polynomial(s.op(VMULPS, s.op(VSUBPS, a, two), over), erfcCoeff32), over)
+	ratio := s.op(VMULPS, s.polynomial(s.op(VMULPS, s.op(VSUBPS, a, two), over), fmath.ErfcCoeff32), over)
 	square := s.op(VMULPS, a, a)
 	lost := s.fused(s.negated(a), a, square)
 	r, t := s.expReduce32(s.negated(square))

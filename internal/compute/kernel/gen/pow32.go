@@ -5,20 +5,9 @@ import (
 
 	. "github.com/mmcloughlin/avo/build"
 	. "github.com/mmcloughlin/avo/operand"
+
+	"github.com/dlnode/dlnode/internal/compute/fmath"
 )
-
-// The constants of fmath/pow32.go.
-const (
-	sqrtHalfBits = 0x3fe6a09e667f3bcd
-	powLimit32   = 160
-)
-
-var log2Coeff = []float64{
-	2 / math.Ln2 / 13, 2 / math.Ln2 / 11, 2 / math.Ln2 / 9, 2 / math.Ln2 / 7, 2 / math.Ln2 / 5, 2 / math.Ln2 / 3,
-	2 / math.Ln2,
-}
-
-var taylorCoeff = []float64{1.0 / 40320, 1.0 / 5040, 1.0 / 720, 1.0 / 120, 1.0 / 24, 1.0 / 6, 1.0 / 2, 1, 1}
 
 // pow32 is fmath.Pow32 for one register. Its two halves are a bundle of float64. Later special cases override earlier
 // ones.
@@ -65,21 +54,21 @@ func (s isa) pattern64(bits uint64) bundle { return bundle{all64bits(s.vec(), bi
 // log2 keeps the bias in the exponent, because AVX2 can neither shift an int64 nor convert it to float64.
 func (s isa) log2(x bundle) bundle {
 	const bias = 1023 << 52
-	biased := s.op(by(VPSRLQ, U8(52)), s.op(VPADDQ, x, s.pattern64(bias-sqrtHalfBits)))
+	biased := s.op(by(VPSRLQ, U8(52)), s.op(VPADDQ, x, s.pattern64(bias-fmath.SqrtHalfBits)))
 	m := s.op(VPSUBQ, s.op(VPADDQ, x, s.pattern64(bias)), s.op(by(VPSLLQ, U8(52)), biased))
 	exponent := s.op(VSUBPD, s.op(VORPD, biased, s.number64(0x1p52)), s.number64(0x1p52+1023))
 	one := s.number64(1)
 	ratio := s.op(VDIVPD, s.op(VSUBPD, m, one), s.op(VADDPD, m, one))
-	y := s.op(VADDPD, s.op(VMULPD, s.poly(s.op(VMULPD, ratio, ratio), log2Coeff), ratio), exponent)
+	y := s.op(VADDPD, s.op(VMULPD, s.poly(s.op(VMULPD, ratio, ratio), fmath.Log2Coeff), ratio), exponent)
 	y = s.chooseBy(by(VCMPPD, atMost), 8, x, s.number64(math.MaxFloat64), y, x)
 	return s.chooseBy(by(VCMPPD, equal), 8, x, s.number64(0), s.number64(math.Inf(-1)), y)
 }
 
 // exp2 overwrites x.
 func (s isa) exp2(x bundle) bundle {
-	s.clamp(x, powLimit32)
+	s.clamp(x, fmath.PowLimit32)
 	magic := s.number64(roundMagic)
 	t := s.op(VADDPD, x, magic)
 	r := s.op(VMULPD, s.op(VSUBPD, x, s.op(VSUBPD, t, magic)), s.number64(math.Ln2))
-	return s.op(VMULPD, s.poly(r, taylorCoeff), s.op(by(VPSLLQ, U8(52)), s.op(VPADDQ, t, s.pattern64(1023))))
+	return s.op(VMULPD, s.poly(r, fmath.TaylorCoeff), s.op(by(VPSLLQ, U8(52)), s.op(VPADDQ, t, s.pattern64(1023))))
 }
