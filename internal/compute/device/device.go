@@ -61,7 +61,7 @@ type Work interface {
 	// Run runs a section of the graph. A run has its sections in their order, and no other Work may run between them.
 	//
 	// It may wait for the conditions of loops and branches. It then fails with plain.ErrBound if a loop exceeds its
-	// bound, or with the cause of ctx.
+	// bound, or with the cause of ctx. The places that the section stores are then undefined.
 	Run(ctx context.Context, section int) error
 	Close()
 }

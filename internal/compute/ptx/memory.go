@@ -91,7 +91,8 @@ func (k *Kernel) Load(a Array, i Index, guard Value) Value {
 		return k.Bits(a.Type, 0)
 	}
 	l := &load{place: k.locate(a, i), name: "ld.global", guard: guard}
-	if l.suffix, _ = a.element(); a.ReadOnly {
+	l.suffix, _ = a.element()
+	if a.ReadOnly {
 		l.name += ".nc"
 	}
 	depth, key := k.depthOf(l.base, guard), fmt.Sprint(l.name, l.suffix, l.operand(0), l.of, guard)
@@ -129,7 +130,8 @@ func (k *Kernel) Store(a Array, i Index, x, guard Value) {
 		stores[key] = new([quad]*line)
 	}
 	lines := stores[key]
-	if lines[p.lane] = own; slices.Contains(lines[:], nil) {
+	lines[p.lane] = own
+	if slices.Contains(lines[:], nil) {
 		return
 	}
 	var values []Value

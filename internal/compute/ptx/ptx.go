@@ -263,7 +263,8 @@ func (k *Kernel) Text() string {
 		if !isKept {
 			continue
 		}
-		if texts[i] = l.text; l.load != nil {
+		texts[i] = l.text
+		if l.load != nil {
 			texts[i] = l.load.text(l.results, isUsed)
 		}
 		for _, operand := range l.operands {

@@ -111,7 +111,8 @@ func (p *devicePasses) advance(ctx context.Context, workers []*worker, record *e
 			w := workers[i]
 			values, gathered := p.passes.Units[i].Part(stage)
 			w.offer(values, gathered)
-			if w.work.Add(1); record == nil {
+			w.work.Add(1)
+			if record == nil {
 				received = alone(p.stepOf(w), w.current.loaded.index, values, gathered)
 			}
 		}

@@ -158,7 +158,8 @@ func (b *builder) sharedSlots(s *Step) []device.Value {
 	}
 	slots := make([]device.Value, len(s.plan.Shared))
 	for i, v := range b.program.variables {
-		if slots[i] = b.state[i]; s.takesRate(i, Start{}) {
+		slots[i] = b.state[i]
+		if s.takesRate(i, Start{}) {
 			slots[i] = argument(i)
 		} else if v.Role == program.Metric {
 			args := []device.Value{argument(b.memory.isFirstSlot()), argument(i), b.state[i]}
@@ -192,7 +193,8 @@ func (b *builder) call(c divide.Call, copies int, shared, local []device.Value) 
 // padded returns the elements of x as a vector, followed by zeros up to a length.
 func padded(p *program.Builder, x program.Value, length int) program.Value {
 	s := p.Shape(x)
-	if x = p.Reshape(x, s.Len()); length == s.Len() {
+	x = p.Reshape(x, s.Len())
+	if length == s.Len() {
 		return x
 	}
 	return p.Concatenate(0, x, p.Full(s.Type.Of(length-s.Len()), 0))

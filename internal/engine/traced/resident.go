@@ -29,7 +29,7 @@ type Resident struct {
 	isNewer bool  // the device has updated it since its vectors were current
 	ranges  map[vectorRange]*rangeSum
 
-	loss atomic.Pointer[loss]
+	lost atomic.Pointer[lostState]
 }
 
 // A Checksummer defines the checksum of a vector, which a device.Checksum must equal.
@@ -38,8 +38,8 @@ type Checksummer struct {
 	Of       func([]float32) uint32
 }
 
-// A loss says that a device has failed while it had the only current copy of a state.
-type loss struct {
+// A lostState says that a device has failed while it had the only current copy of a state.
+type lostState struct {
 	state State
 	cause error
 }
@@ -59,7 +59,7 @@ func (r *Resident) Lost(s State) error {
 	if r == nil {
 		return nil
 	}
-	if l := r.loss.Load(); l != nil && l.state.is(s) {
+	if l := r.lost.Load(); l != nil && l.state.is(s) {
 		return l.cause
 	}
 	return nil
@@ -68,7 +68,7 @@ func (r *Resident) Lost(s State) error {
 // drop ends the device's hold on its state. After a failure, a state that only the device had is lost.
 func (r *Resident) drop(failure error) {
 	if failure != nil && r.isNewer {
-		r.loss.Store(&loss{r.held, failure})
+		r.lost.Store(&lostState{r.held, failure})
 	}
 	r.held, r.isNewer = State{}, false
 	r.forgetSums()

@@ -222,7 +222,8 @@ func unrolling(terms []int, most int) int {
 		for dim%part != 0 {
 			part--
 		}
-		if count *= part; part < dim {
+		count *= part
+		if part < dim {
 			break
 		}
 	}

@@ -268,7 +268,8 @@ func fuse(stored []*tensor, isLoop bool) (groups []*group) {
 			}
 			g.reads, readers[r.of], r.of.escapes = append(g.reads, r), append(readers[r.of], g), true
 			if producer := r.of.group; producer != nil {
-				if producer.isClosed = true; producer.position > g.position {
+				producer.isClosed = true
+				if producer.position > g.position {
 					g.position = position
 				}
 			}

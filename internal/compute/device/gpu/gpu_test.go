@@ -43,7 +43,7 @@ func compare(t *testing.T, c card.Device, tuning gpu.Tuning, of reference.Case) 
 	}
 }
 
-func TestRandomFunctionsHaveTheBitsOfPlain(t *testing.T) {
+func TestRandomFunctionsHaveTheBitsOfTheCPU(t *testing.T) {
 	t.Parallel()
 	t.Logf("seeds %d to %d", *firstSeed, *firstSeed+*seeds-1)
 	c := openCard(t)

@@ -90,7 +90,8 @@ func (k *kernels) release(all []*loadedKernel) (err error) {
 		if own.users--; own.users > 0 {
 			continue
 		}
-		if delete(k.byHash, own.hash); own.isLoaded {
+		delete(k.byHash, own.hash)
+		if own.isLoaded {
 			err = errors.Join(err, k.card.Unload(own.handle))
 		}
 	}

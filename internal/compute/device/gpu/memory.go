@@ -105,7 +105,8 @@ func (a *arena) allocate(t *tensor) {
 	t.offset = a.gaps[best].offset
 	for end := t.offset + t.alignedBytes(); best < len(a.gaps) && a.gaps[best].offset < end; {
 		t.replaces = append(t.replaces, a.gaps[best].dead)
-		if a.gaps[best].offset = end; end >= a.gaps[best].end {
+		a.gaps[best].offset = end
+		if end >= a.gaps[best].end {
 			a.gaps = slices.Delete(a.gaps, best, best+1)
 		}
 	}

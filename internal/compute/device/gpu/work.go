@@ -189,7 +189,8 @@ func (w *work) launches(groups []*group) (launches []card.Launch) {
 	for i, g := range groups {
 		var earlier []int
 		for _, t := range g.args {
-			if earlier = append(earlier, writer[t]...); !g.writes(t) {
+			earlier = append(earlier, writer[t]...)
+			if !g.writes(t) {
 				readers[t] = append(readers[t], i)
 				continue
 			}

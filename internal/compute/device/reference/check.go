@@ -76,7 +76,8 @@ func (s *scope) upload(data []byte) device.Buffer {
 		return device.Buffer{Bytes: len(data)}
 	}
 	b, err := s.Alloc(len(data))
-	if s.err = err; err != nil {
+	s.err = err
+	if err != nil {
 		return device.Buffer{Bytes: len(data)}
 	}
 	s.Write(b, data)

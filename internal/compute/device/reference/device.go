@@ -128,7 +128,8 @@ func (w *work) Run(ctx context.Context, section int) error {
 	_ = w.device.Wait() // it cannot fail
 	var stores []device.Node
 	for _, n := range w.graph.Nodes[w.next:] {
-		if w.next++; n.Kind == device.Cut {
+		w.next++
+		if n.Kind == device.Cut {
 			break
 		}
 		if n.Kind == device.Store {

@@ -46,7 +46,8 @@ func (s summer) add(window, exponent int, noise []rng.Stream, report *device.Rep
 		quantize(x, term)
 		ints, field := kernel.RoundAdd(totals, x, math.Ldexp(1, s.Bits-exponent))
 		report.Ints, report.Fields[window] = report.Ints+ints, max(report.Fields[window], field)
-		if report.Excess[term] = max(report.Excess[term], int(field)-126-exponent); field == 0xff {
+		report.Excess[term] = max(report.Excess[term], int(field)-126-exponent)
+		if field == 0xff {
 			report.Excess[term] = device.NotFinite
 		}
 	}
