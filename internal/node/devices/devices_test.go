@@ -85,9 +85,9 @@ func TestOnlyLongCompilationsAreReported(t *testing.T) {
 	}
 	compile(0, 3)
 	compile(100, 15)
-	compile(200, 2) // these two count as one
-	compile(203, 2)
-	if want := []int{103, 106, 112, 203}; !slices.Equal(reported, want) {
+	compile(200, 3) // these two count as one
+	compile(220, 3)
+	if want := []int{103, 106, 112, 221}; !slices.Equal(reported, want) {
 		t.Errorf("reported after %v s, want %v", reported, want)
 	}
 }
