@@ -12,6 +12,8 @@
 //	go test -v ./internal/tests/e2e -run NAME           the short form of one test
 //	go test -v ./internal/tests/e2e -full               everything, on MNIST where it is available, with measured times
 //
+// gpu_rig_linux_test.go says how the tests of GPUs run on a real card.
+//
 // Files: main_test.go builds the program, job_test.go has the jobs, fleet_test.go starts processes with package rig and checks
 // their results; the others are the tests.
 package e2e

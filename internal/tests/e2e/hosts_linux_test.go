@@ -30,6 +30,8 @@ type site struct {
 	dir    string
 	laptop string // its working directory
 	brake  brake.File
+
+	variables map[string]string // further ones of each host's logins, as NAME=value with spaces between them
 }
 
 var hostNames = []string{"a", "b", "c"}
@@ -95,7 +97,7 @@ func (s *site) powerOn(host string) {
 	p, err := rig.Command{Name: "sshd", Log: log, Stdout: io.Discard, Argv: append(s.Exec(slices.Index(hostNames, host)),
 		"sh", "-c", `mount --bind "$0" /etc/passwd && mount -t tmpfs -o mode=755 tmpfs /run && mkdir /run/sshd && exec "$@"`, passwd,
 		sshd, "-D", "-e", "-f", "/dev/null", "-h", key, "-o", "AuthorizedKeysFile="+key+".pub", "-o", "StrictModes=no", "-o", "PidFile=none",
-		"-o", "SetEnv="+brake.Variable+"="+string(s.brake)+" GOMAXPROCS=1",
+		"-o", "SetEnv="+brake.Variable+"="+string(s.brake)+" GOMAXPROCS=1 "+s.variables[host],
 	)}.Start()
 	check(s.t, err)
 	s.until(p, log, "Server listening")

@@ -23,6 +23,8 @@ var (
 	full    = flag.Bool("full", false, "run all tests in full length")
 	keep    = flag.Bool("keep", false, "keep the run directories of tests that pass")
 	timeout = flag.Duration("wait", rig.Timeout, "how long to wait for a process, such as until it has trained")
+
+	givenProgram = flag.String("dlnode", "", "`path` of the program to test, instead of one that the tests build")
 )
 
 // program is the path of the binary under test, which exists after needProgram.
@@ -41,10 +43,18 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(dir)
 	program = filepath.Join(dir, "dlnode")
+	if flag.Parse(); *givenProgram != "" {
+		if program, err = filepath.Abs(*givenProgram); err != nil {
+			log.Fatal(err)
+		}
+	}
 	m.Run()
 }
 
 var build = sync.OnceValues(func() ([]byte, error) {
+	if *givenProgram != "" {
+		return nil, nil
+	}
 	if err := statSources(); err != nil {
 		return nil, err
 	}
