@@ -425,6 +425,19 @@ sklearn: build bin/.keras/installed ## the estimators for scikit-learn, with ruf
 	bin/.keras/bin/mypy --config-file .ci/lint/mypy.ini --cache-dir bin/.keras/mypy python/dlnode/sklearn
 	$(PYTEST) python/tests/test_sklearn.py
 
+# The folder also runs on another machine: copy it there, and run its on_card.sh.
+.PHONY: gpu
+gpu: build ## pack the checks and timings for GPUs into bin/gpu, and run them if this machine has one; PARTS='kernels steps'
+	internal/testutil/gpubench/pack.sh bin/gpu
+	@if nvidia-smi --list-gpus >/dev/null 2>&1; then bin/gpu/on_card.sh $(PARTS); \
+	else echo "This machine has no GPU. Copy bin/gpu to one that has, and run on_card.sh there."; fi
+
+# ptxas is NVIDIA's assembler. PyTorch's libraries include it, and it needs no GPU.
+.PHONY: ptxas
+ptxas: bin/.torch/installed ## assemble the kernels of six networks for Ampere and Hopper (needs python3 with venv)
+	go test ./internal/testutil/gpubench -count=1 -v -timeout 30m -run '^TestNVIDIAsAssembler' \
+		-ptxas "$$(find '$(CURDIR)'/bin/.torch/ -name ptxas -type f | head -n 1)"
+
 .PHONY: ways
 ways: ## check for bit-identical state with every all-reduce algorithm, transport, packing, segment size and zone, and 1 to 8 ranks
 	DLNODE_LONG_TESTS=1 go test ./internal/engine/step -count=1 -v -run '^TestEveryAllReduceGivesTheSameState$$' -variants

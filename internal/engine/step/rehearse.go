@@ -8,7 +8,7 @@ import (
 	"github.com/dlnode/dlnode/shard"
 )
 
-// This file serves a benchmark, which times a step on threads that the computer does not have.
+// This file serves benchmarks. One of them times a step on threads that the computer does not have.
 
 // Helpers run the parallel loops of a thread. A *team.Submitter is one.
 type Helpers interface {
@@ -40,3 +40,7 @@ func Rehearse(ctx context.Context, r *Solo, units int) error {
 	_, err := r.pool.computeAndWait(ctx, &a, shard.Range{Hi: units}, r.state.params)
 	return err
 }
+
+// NewLoneSolo is like NewRecomputer at the initial state, but computes exactly as a node that trains alone. It has no
+// Part.
+func NewLoneSolo(t *Task, threads int) (*Solo, error) { return openSolo(t, nil, threads) }

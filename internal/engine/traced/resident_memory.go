@@ -233,13 +233,21 @@ func (p *Program) DeviceBytes(scratch func(*device.Graph) (int64, error)) (bytes
 	for i := range p.Main.Microbatches() {
 		share.Units = append(share.Units, Unit{p.Main, i})
 	}
-	g, err := r.build(share.keys()[0])
-	if err != nil {
-		return 0, err
+	var areas sizes
+	var temporary int64
+	for _, key := range append(share.keys(), updateKeys(p.Main)...) {
+		g, err := r.build(key)
+		if err != nil {
+			return 0, err
+		}
+		own, err := scratch(&g.Graph)
+		if err != nil {
+			return 0, err
+		}
+		areas, temporary = areas.max(g.sizes), max(temporary, own)
 	}
-	for _, size := range g.sizes.max(r.leastSizes()) {
+	for _, size := range areas.max(r.leastSizes()) {
 		bytes += int64(size)
 	}
-	temporary, err := scratch(&g.Graph)
-	return bytes + temporary, err
+	return bytes + temporary, nil
 }

@@ -67,13 +67,13 @@ type Passes struct {
 
 	resident *Resident
 	share    Share
-	runs     []run
+	runs     []boundGraph
 	next     int       // the section that runs next
 	block    []float32 // of the messages of all runs
 }
 
-// A run is a graph with the host's side of its messages.
-type run struct {
+// A boundGraph is a graph with the host's side of its messages.
+type boundGraph struct {
 	*graph
 	firstRow int
 	block    []float32
@@ -93,7 +93,7 @@ func (p *Passes) Begin(ctx context.Context, r *Resident, s Share, progress func(
 		if err != nil {
 			return err
 		}
-		graphs, p.runs = append(graphs, g), append(p.runs, run{graph: g})
+		graphs, p.runs = append(graphs, g), append(p.runs, boundGraph{graph: g})
 		messageBytes += int64(g.sizes[inMessages])
 	}
 	if s.Lead != nil {
@@ -186,7 +186,7 @@ func (p *Passes) Compute(ctx context.Context, received Received) error {
 }
 
 // receive writes the result of an exchange to the messages.
-func (r run) receive(exchange int, received Received) {
+func (r boundGraph) receive(exchange int, received Received) {
 	s, next := r.stepsOf()[0], r.sections[exchange+1]
 	clear(r.block[next.begin/4 : next.written/4])
 	slots, sent := make([]program.Tensor, len(s.plan.Shared)), s.plan.Stages[exchange].Exchange

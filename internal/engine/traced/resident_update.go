@@ -101,10 +101,14 @@ func (b *builder) spoilsWeights(flags, variables []device.Value) device.Value {
 	})
 }
 
+func updateKeys(s *Step) []graphKey {
+	return []graphKey{{purpose: forCheck, step: s}, {purpose: forUpdate, step: s}}
+}
+
 // updateGraphs returns the two graphs of a step's update.
 func (r *Resident) updateGraphs(ctx context.Context, s *Step, progress func()) (graphs []*graph, err error) {
-	for _, purpose := range []purpose{forCheck, forUpdate} {
-		g, err := r.compiled(ctx, graphKey{purpose: purpose, step: s}, progress)
+	for _, key := range updateKeys(s) {
+		g, err := r.compiled(ctx, key, progress)
 		if err != nil {
 			return nil, err
 		}

@@ -165,3 +165,11 @@ func StoredLen(s program.Shape) int {
 func Load(s program.Shape, elements []float32) program.Tensor {
 	return (&variable{Variable: program.Variable{Shape: s}}).load(elements)
 }
+
+// Store sets all variables of a state.
+func (p *Program) Store(s State, variables []program.Tensor) {
+	for i := range p.variables {
+		v := &p.variables[i]
+		v.store(v.of(s), variables[i].Data)
+	}
+}

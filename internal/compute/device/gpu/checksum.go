@@ -17,8 +17,9 @@ import (
 // whose tables have one entry in each bank of shared memory.
 
 const (
-	crcThreads  = 256
-	crcUnrolled = 8 // words that a thread loads at a time
+	crcThreads  = 64
+	mostWords   = 1 << 13 // of a segment
+	crcUnrolled = 8       // words that a thread loads at a time
 	digitBits   = 5
 	digits      = (32 + digitBits - 1) / digitBits
 	digitValues = 1 << digitBits
@@ -83,7 +84,7 @@ func segmentsOf(v device.Vector) (segments []segment, ofZeros uint32) {
 		for done := 0; done < p.Len(); {
 			piece := at / v.PieceLen
 			end := min((piece+1)*v.PieceLen, words)
-			n := min(p.Len()-done, end-at)
+			n := min(p.Len()-done, end-at, mostWords)
 			s := segment{Address: p.Address + uint64(4*done), Words: uint32(n)}
 			if s.Factor = crc.Shift(end - at - n + pieces - piece); p.IsBytes {
 				s.Address, s.IsBytes = p.Address+uint64(done), 1
@@ -121,9 +122,12 @@ func writeChecksum() *ptx.Kernel {
 	field := func(i int) ptx.Value { return k.Load(readOnly(table, ptx.U32), row.Times(2).Next(i), always) }
 	words, isBytes := field(wordsWord).As(ptx.S32), field(isBytesWord).NotEqual(0)
 
-	products := k.Share(crcThreads)
-	product := k.Load(tables, thread.Next(crcThreads), k.Below(thread, digits*digitValues))
-	k.StoreShared(products.Plus(thread), product.As(ptx.F32))
+	products := k.Share(ceilDiv(digits*digitValues, crcThreads) * crcThreads)
+	for first := 0; first < digits*digitValues; first += crcThreads {
+		i := thread.Next(first)
+		product := k.Load(tables, i.Next(crcThreads), k.Below(i, digits*digitValues))
+		k.StoreShared(products.Plus(i), product.As(ptx.F32))
+	}
 	k.Barrier()
 
 	// The rounds end with the segment. Zeros before its first word change nothing.
