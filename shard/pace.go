@@ -13,6 +13,9 @@ import (
 // shortens a step by more than 10%, because a rank that gets different microbatches has prefetched the wrong samples. If the last
 // 7 steps alone promise more than 50%, the speed of a rank has changed, and older timings are discarded.
 //
+// A rank without work is tried again after a while, since it may have become faster. From the second such trial that
+// fails, the next one waits for 50 times the time that was lost.
+//
 // With [Shards], a rank that gets other microbatches has to load their shards. The Pace of such a plan therefore takes
 // the mean of at least 3 steps and one second for each of these timings, and requires a gain of 20%.
 type Pace struct {
@@ -23,6 +26,9 @@ type Pace struct {
 	threads []int       // by rank
 	speeds  []Speed     // currently in effect
 	since   int         // timings since they took effect
+
+	trials []trial // by rank
+	pause  float64 // nanoseconds of steps that must pass before the times of idle ranks decay again
 
 	room, latestRoom []int // currently in effect, and as of the last call of Limit; nil is unlimited
 	caps             caps
@@ -35,7 +41,19 @@ const (
 	paceWindow = 7              // timings; also the interval at which speeds are reconsidered
 	paceMemory = 3 * paceWindow // timings
 	paceJump   = 0.50           // fraction of a step's time
+
+	pausePerLoss = 50 // so trials of idle ranks take about 2% of the time
 )
+
+// trial follows a rank that was idle for a whole window, through its first timings with work.
+type trial struct {
+	idle    int     // timings in a row without work
+	without uint64  // span.slowest of the last of these
+	left    int     // timings until the trial has succeeded; 0 if none is running
+	lost    float64 // nanoseconds by which the rank has made these timings longer
+
+	hasFailed bool // an earlier trial has; a single failure may come from a brief slowdown
+}
 
 // inertia says how reluctantly a Pace changes the assignment.
 type inertia struct {
@@ -69,6 +87,7 @@ func (p Plan) NewPace(world int) *Pace {
 func newPace(world int, i inertia) *Pace {
 	p := &Pace{inertia: i, waves: make([][]float64, world), threads: make([]int, world), speeds: make([]Speed, world)}
 	p.span.nanos, p.span.waves = make([]float64, world), make([]float64, world)
+	p.trials = make([]trial, world)
 	for rank := range world {
 		p.threads[rank], p.speeds[rank] = 1, Speed{1, 1}
 	}
@@ -167,6 +186,10 @@ func (p *Pace) addStep(ranges []Range, work []Work) (microbatches int) {
 
 // endSpan records a timing of each rank, and begins the next span.
 func (p *Pace) endSpan() {
+	p.pause = max(0, p.pause-float64(p.span.slowest))
+	for rank, waves := range p.span.waves {
+		p.pause = max(p.pause, pausePerLoss*p.trials[rank].observe(waves > 0, p.span.nanos[rank], p.span.slowest))
+	}
 	for rank, waves := range p.span.waves {
 		p.record(rank, p.span.nanos[rank], waves)
 	}
@@ -175,11 +198,28 @@ func (p *Pace) endSpan() {
 	clear(p.span.waves)
 }
 
+// observe adds a timing. It returns the time that a trial has lost, if that has just failed and is not the first.
+func (t *trial) observe(hasWork bool, nanos float64, slowest uint64) (lost float64) {
+	if !hasWork {
+		if t.left > 0 && t.hasFailed {
+			lost = t.lost
+		}
+		*t = trial{idle: t.idle + 1, without: slowest, hasFailed: t.hasFailed || t.left > 0}
+		return lost
+	}
+	if t.idle >= paceWindow {
+		t.left = 2 * paceMemory
+	}
+	t.idle, t.left = 0, max(0, t.left-1)
+	t.lost += max(0, nanos-float64(t.without))
+	return 0
+}
+
 // record stores a rank's time for some waves. The times of an idle rank decay until it is assigned work again.
 func (p *Pace) record(rank int, nanos, waves float64) {
 	seen := p.waves[rank]
 	if waves == 0 {
-		for i := range seen {
+		for i := 0; i < len(seen) && p.pause == 0; i++ {
 			seen[i] *= p.idleDecay
 		}
 		return

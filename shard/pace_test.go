@@ -208,3 +208,25 @@ func TestNoRankGetsMoreThanItHasRoomForWhileAnotherHasRoom(t *testing.T) {
 		}
 	}
 }
+
+func TestTrialsOfAVerySlowRankCostLittleAndFindThatItIsFast(t *testing.T) {
+	const microbatches, fast, slow = 8, 1e6, 100e6
+	p := NewPace(2)
+	run := func(steps int, second uint64) (nanos uint64) {
+		for range steps {
+			ranges := p.Assign(microbatches, 0)
+			work := []Work{{Nanos: fast * uint64(ranges[0].Len())}, {Nanos: second * uint64(ranges[1].Len())}}
+			nanos += max(work[0].Nanos, work[1].Nanos)
+			p.Observe(ranges, work)
+		}
+		return nanos
+	}
+	const steps = 20_000
+	if factor := float64(run(steps, slow)) / (steps * microbatches * fast); factor > 1.05 {
+		t.Errorf("the steps take %.2f times as long as on the fast rank alone", factor)
+	}
+	run(steps/2, fast)
+	if ranges := p.Assign(microbatches, 0); ranges[0].Len() != ranges[1].Len() {
+		t.Errorf("ranks that have become equally fast have the shares %v", ranges)
+	}
+}

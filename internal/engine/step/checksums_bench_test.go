@@ -47,7 +47,7 @@ batch: {global: 384, microbatch: 8}`)
 	}
 	step, audit = step/time.Duration(b.N), audit/time.Duration(b.N)
 	watch /= time.Duration(b.N)
-	every := AuditInterval(step, audit)
+	every := AuditInterval(step, audit, 0)
 	b.ReportMetric(float64(step.Microseconds()), "step-µs")
 	b.ReportMetric(100*watch.Seconds()/step.Seconds(), "watch-%")
 	b.ReportMetric(float64(audit.Microseconds()), "audit-µs")

@@ -225,9 +225,11 @@ func (p *devicePasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g 
 	record := a.recordFor(w.checking)
 	w.lockstep.begin(record, step.Exchanges)
 	share := traced.Share{Start: a.program.start, Units: []traced.Unit{{Step: step, Index: w.current.loaded.index}}}
+	before := p.compiling
 	if err := p.start(w.ctx, w, share); err != nil {
 		return err
 	}
+	w.engine.spotCheckTime.Add(-int64(p.compiling - before)) // later audits need not compile again
 	loadPass(&p.passes.Units[0], w)
 	if err := p.advance(w.ctx, []*worker{w}, record); err != nil {
 		return err

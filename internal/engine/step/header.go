@@ -45,6 +45,7 @@ const (
 	FlagAudit                 // all ranks audit the state at the next all-reduce: the sender will write it
 	flagOverflow              // CheckedAt[0] is the rank's microbatch with the largest overflow
 	FlagBaseKnown             // see Verdict.BaseKnown
+	FlagCompiled              // see Verdict.Compiled
 )
 
 var kindCodes = map[Kind]byte{Update: 1, Evaluate: 2, Restore: 3, Finish: 4, Farewell: 5, Pause: 7}

@@ -28,6 +28,7 @@ type Verdict struct {
 	Audit bool  // the next headers compare the whole state
 
 	BaseKnown bool // a rank already has the results of this BaseAttempt, so the sums are incomplete
+	Compiled  bool // all ranks have waited for a compilation, which later attempts need not repeat
 
 	Work        []shard.Work // of each rank, without its wait for shards
 	Uncached    []int        // see Contribution.Uncached, by rank; nil unless the ranks report it
@@ -134,6 +135,7 @@ func (vd *Verdict) add(rank int, h *header) {
 	vd.Stop = vd.Stop || h.Flags&FlagStop != 0
 	vd.Audit = vd.Audit || h.Flags&FlagAudit != 0
 	vd.BaseKnown = vd.BaseKnown || h.Flags&FlagBaseKnown != 0
+	vd.Compiled = vd.Compiled || h.Flags&FlagCompiled != 0
 	if h.Flags&FlagLeave != 0 {
 		vd.Leave = append(vd.Leave, rank)
 	}

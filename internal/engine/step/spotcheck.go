@@ -139,18 +139,22 @@ func CheckableMicrobatches(t *Task, a *Attempt) int {
 // An audit compares the whole state of all ranks and makes spot checks. Any rank can request
 // one in its header (FlagAudit).
 const (
-	auditShare    = 0.008 // maximum fraction of the training time spent on audits
-	minAuditSteps = 8
-	maxAuditSteps = 256
+	auditShare      = 0.008 // maximum fraction of the training time spent on audits
+	minAuditSteps   = 8
+	earlyAuditSteps = 256 // the longest interval of a node that has trained for a short time
 )
 
-// AuditInterval returns the number of updates between audits. step is the duration of an update, audit that of an audit on the slowest rank.
-func AuditInterval(step, audit time.Duration) uint64 {
+// AuditInterval returns the number of updates between audits. step is the duration of an update, and audit that of an
+// audit on the slowest rank, which may be far slower than those that compute the updates.
+//
+// The interval exceeds earlyAuditSteps only as far as the node had trained by its last audit, in updates. So it at most
+// doubles, and one audit that happened to be slow cannot postpone the next one for long.
+func AuditInterval(step, audit time.Duration, trained uint64) uint64 {
 	if step <= 0 {
 		return minAuditSteps
 	}
 	steps := float64(audit) / float64(float64(step)*auditShare)
-	return uint64(min(max(steps, minAuditSteps), maxAuditSteps))
+	return uint64(min(max(steps, minAuditSteps), float64(max(earlyAuditSteps, trained))))
 }
 
 // A GradientFault changes elements [lo, lo+len(grads)) of a microbatch's gradient before they

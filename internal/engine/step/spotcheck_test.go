@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"testing"
+	"time"
 
 	"github.com/dlnode/dlnode/shard"
 )
@@ -64,5 +65,22 @@ func TestReportedOverflowDoesNotDependOnTheOrder(t *testing.T) {
 	}
 	if got, back := report(false), report(true); got != back || got.unit != 1 || got.digest != notFinite {
 		t.Errorf("of %d microbatches, %+v is reported, and %+v in reverse order", n, got, back)
+	}
+}
+
+func TestAuditIntervalFollowsTheCostAndAtMostDoubles(t *testing.T) {
+	for _, c := range []struct {
+		audit         time.Duration // beside a step of a second
+		trained, want uint64
+	}{
+		{0, 1e6, 8},
+		{time.Second, 0, 125},
+		{100 * time.Second, 0, 256},
+		{100 * time.Second, 1000, 1000},
+		{100 * time.Second, 1e6, 12500},
+	} {
+		if got := AuditInterval(time.Second, c.audit, c.trained); got != c.want {
+			t.Errorf("an audit of %s after %d updates: an interval of %d, want %d", c.audit, c.trained, got, c.want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package traced
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -173,10 +174,12 @@ func (p *Passes) Compute(ctx context.Context, received Received) error {
 		if section > 0 {
 			run.receive(section-1, received)
 		}
-		if err := r.runSection(ctx, run.graph, run.firstRow, section, run.block); errors.Is(err, plain.ErrBound) {
-			return ErrBound
-		} else if err != nil {
-			return err
+		err := r.runSection(ctx, run.graph, run.firstRow, section, run.block)
+		if errors.Is(err, plain.ErrBound) {
+			err = ErrBound
+		}
+		if err != nil {
+			return cmp.Or(r.device.Wait(), err) // no copy may be pending when the next share uses the block
 		}
 	}
 	if p.next == p.Sections() {

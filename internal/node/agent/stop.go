@@ -102,8 +102,10 @@ func (a *agent) result(exit replica.Exit) report.Result {
 		PositiveClass: a.task.PositiveText(), Standby: a.host.Node().OnStandby() && exit.Reason == "left",
 		Periods: s.Periods,
 	}
-	r.ModelSHA256, r.StateSHA256 = a.digests()
-	*bridge.Of(&r) = step.Snapshot(a.task, s)
+	if snapshot := step.Snapshot(a.task, s); s.Lost() == nil {
+		r.ModelSHA256, r.StateSHA256 = a.digests()
+		*bridge.Of(&r) = snapshot
+	}
 	if exit.Err != nil {
 		r.Error = exit.Err.Error()
 	}

@@ -275,6 +275,9 @@ func (n *Node) reduce(now time.Time, c step.Contribution) {
 	if g.attempt.Base && n.base == BaseKnown {
 		flags |= step.FlagBaseKnown
 	}
+	if c.Compiling > longCompilation {
+		flags |= step.FlagCompiled
+	}
 	if n.willSave() || n.willOfferEpoch() || n.auditDue() {
 		flags |= step.FlagAudit
 	}
@@ -480,6 +483,9 @@ func (n *Node) learnStepTime(now time.Time, vd *step.Verdict) {
 	n.phases.Update += g.updated.Sub(g.started)
 	n.phases.Compute += computed
 	n.phases.Reduce += now.Sub(g.computed) + g.exchanging.waited
+	if vd.Compiled {
+		return
+	}
 	took := g.tookWithoutWaits(now, vd)
 	if n.health.stepTime == 0 {
 		n.health.stepTime = took

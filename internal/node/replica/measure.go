@@ -38,6 +38,10 @@ const (
 	keptCosts       = 8   // the number of updates whose costs are kept
 	windowWeight    = 0.9 // of all earlier windows in a report, when another one is added
 
+	// longCompilation is the time from which a compilation keeps an update from being measured. The other members would
+	// take their wait for a slow network.
+	longCompilation = windowTime / 20
+
 	// loadTime is how long the members of a new view may wait for their shards, before such waits count.
 	loadTime = 10 * time.Second
 )
@@ -96,7 +100,7 @@ func (n *Node) Speedup() *report.Speedup {
 func (n *Node) measure(now time.Time, vd *step.Verdict) {
 	g, m := n.gen, &n.gen.meter
 	n.measured.whole.commit(g.attempt, g.started, now, n.state.Step)
-	if g.attempt.Kind != step.Update || g.attempt.Retries > 0 {
+	if g.attempt.Kind != step.Update || g.attempt.Retries > 0 || vd.Compiled {
 		return
 	}
 	if !m.warm {

@@ -29,6 +29,8 @@ type proof struct {
 	auditStep  uint64        // step of the last audit, or at which this node began to train
 	auditTook  time.Duration // moving average of an audit's time on the slowest rank
 	auditSpent time.Duration // by this node on the running audit
+
+	trainedAtAudit uint64 // Phases.Steps at the last audit that was timed
 }
 
 // noVersion is larger than any state version and any step.
@@ -150,7 +152,8 @@ func (n *Node) auditDue() bool {
 		return false
 	}
 	steps := step.UpdateSteps(n.task, a.Step)
-	return a.Step+steps >= n.proof.auditStep+steps*step.AuditInterval(n.health.stepTime, n.proof.auditTook)
+	interval := step.AuditInterval(n.health.stepTime, n.proof.auditTook, n.proof.trainedAtAudit/steps)
+	return a.Step+steps >= n.proof.auditStep+steps*interval
 }
 
 // timeAudit calls f and adds its time to the running audit.
@@ -166,5 +169,5 @@ func (n *Node) learnAuditTime(vd *step.Verdict) {
 		n.proof.auditTook = took
 	}
 	n.proof.auditTook += (min(took, 4*n.proof.auditTook) - n.proof.auditTook) / 4 // limits the weight of a single slow audit
-	n.proof.auditSpent = 0
+	n.proof.auditSpent, n.proof.trainedAtAudit = 0, n.phases.Steps
 }

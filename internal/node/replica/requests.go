@@ -41,6 +41,11 @@ func (h *Host) ServeLearner(r wire.FollowRequest, reply func(wire.Piece, error))
 func (h *Host) serve(w *waitingLearner) {
 	now := h.world.Now()
 	p, err := h.node.ServeLearner(now, w.FollowRequest)
+	if h.node.state.Lost() != nil { // the piece may come from it, and no event has shown the loss yet
+		w.reply(wire.Piece{}, ErrGone)
+		h.perform()
+		return
+	}
 	if p.Packed {
 		p.Took = h.world.Now().Sub(now)
 	}
