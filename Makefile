@@ -307,7 +307,7 @@ slow-joiners: ## real nodes that join a run over slow links; takes three minutes
 
 .PHONY: sim
 sim: ## simulated clusters under random failures: SEEDS=2000
-	go test ./internal/tests/sim -count=1 -v -timeout 0 -run '^TestSeeds(WithAdoption)?$$' -seeds $(SEEDS)
+	go test ./internal/tests/sim -count=1 -v -timeout 0 -run '^TestSeeds(WithAdoption|WithDevices)?$$' -seeds $(SEEDS)
 
 # make chaos injects FAULTS faults, one every EVERY on average. Empty KINDS means all that work on this machine, and
 # EPOCHS=0 as many epochs as last longer than the faults. LOCAL_STEPS above 0 gives the job a sync section.

@@ -111,7 +111,7 @@ func (c *Cluster) restart(p *process) {
 		}
 		return true
 	}
-	if p.leaving && c.checks.allEnded || !restarts.After(p.exit.Err, take) {
+	if p.leaving && c.checks.allEnded || !p.restartsAfterDevice() && !restarts.After(p.exit.Err, take) {
 		p.exit.Err = restarts.Final(p.exit.Err)
 		if c.hasRelative() && isAdoption(p.exit.Err) && !p.leaving { // a node that was asked to leave never restarts
 			c.checks.fail("adoption", "%s has yielded, and does not restart: %v", p.name(), p.exit.Err)

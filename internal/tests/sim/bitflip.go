@@ -16,6 +16,7 @@ type bitFlip struct {
 	node      *process
 	what      string
 	at        uint64 // version of its state at the flip
+	inDevice  bool   // the bit is one of the state in the memory of its device
 	undecided bool   // a node has reported that no majority identifies the faulty node
 
 	gradient     bool // its gradients are wrong from then on
@@ -100,6 +101,10 @@ func (p *process) fits(a *step.Attempt, element int, g float32) bool {
 
 // flipState flips a random bit of a node's state or gradients.
 func (c *Cluster) flipState(p *process) {
+	defer p.observe()()
+	if c.flipInDevice(p) {
+		return
+	}
 	kinds := len(p.state().Slots()) + 5
 	kind := c.rnd.IntN(kinds)
 	if c.opt.FailOthers && c.chance(0.7) {
@@ -185,7 +190,7 @@ func (f *bitFlip) checkDisk(k *checks, p *process) {
 	if err != nil {
 		k.fail("flip", "%s: %v", p.name(), err)
 	}
-	if want, ok := k.c.workload.digests()[s.Transition]; ok && quickDigest(s) != want {
+	if want, ok := k.c.workload.digests()[s.Transition]; ok && k.c.workload.quickDigest(s) != want {
 		k.fail("flip", "a bit flipped in %s (%s), and the disk of %s has a corrupt state of version %d", f.node.name(), f.what, p.id, s.Transition)
 	}
 }

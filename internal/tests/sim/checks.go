@@ -46,6 +46,7 @@ import (
 //	stop        nodes that leave or stop exit in time; those that stop together have the same checkpoint
 //	late        while others have the final state, a new node copies it and computes nothing
 //	flip        a bit flip reaches no checkpoint, and the correct node is identified as faulty
+//	device      a device that fails ends only its node, which passes on nothing from a state that is lost
 //	leak        no file, request or group stays open, and no temporary file remains: see checks_leaks.go
 //	liveness    after the last fault all nodes form one view, and training ends, in time
 //	livelock    a schedule has a limited number of events
@@ -146,7 +147,7 @@ func (k *checks) compareState(p *process) {
 		return
 	}
 	s := p.state()
-	got := quickDigest(s)
+	got := p.quickDigest()
 	old, ok := k.quickDigests[s.Transition]
 	if !ok {
 		k.quickDigests[s.Transition] = got
@@ -162,6 +163,7 @@ func (k *checks) compareState(p *process) {
 // fullDigest returns the SHA-256 of the state of a process. Schedules of a workload go through the same states, so each is
 // hashed once, unless memory or files may be corrupt.
 func (k *checks) fullDigest(p *process, quick uint64) [32]byte {
+	defer p.observe()()
 	if k.flipped != nil || p.disk.corrupted {
 		return p.host.Node().Digest()
 	}
@@ -369,7 +371,7 @@ func (k *checks) explain(p *process, e *replica.Exit) {
 	if disk && (strings.Contains(e.Err.Error(), "checkpoint") || strings.Contains(e.Err.Error(), "space")) {
 		return
 	}
-	if errors.Is(e.Err, replica.ErrBehindFeed) { // it restarts
+	if errors.Is(e.Err, replica.ErrBehindFeed) || k.explainsDeviceFailure(p, e.Err) { // it restarts
 		return
 	}
 	provoked := k.expectedError != "" && strings.Contains(e.Err.Error(), k.expectedError)

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/shard"
 )
 
 // Cluster is a simulated cluster. Everything in it runs in the goroutine of Run.
@@ -54,9 +57,12 @@ type Cluster struct {
 	hook func(p *process, e any) // observes each event and effect of a process: see hook.go
 	base baseResults
 
-	replaceRead func(p *process, i int, id uint64) uint64 // replaces the ID of a sample that is read
-	failRead    func(i int) error                         // returns the error of reading a sample, or nil
-	unitTime    func(p *process) time.Duration            // compute time of one microbatch or virtual worker; overrides Options.Compute
+	epochEnded func(step.EpochState) // as in replica.HostConfig
+
+	replaceRead func(p *process, i int, id uint64) uint64                                              // replaces the ID of a sample that is read
+	failRead    func(i int) error                                                                      // returns the error of reading a sample, or nil
+	unitTime    func(p *process) time.Duration                                                         // compute time of one microbatch or virtual worker; overrides Options.Compute
+	extraTime   func(p *process, a *step.Attempt, r shard.Range) (spotChecks, compiling time.Duration) // of a computation
 }
 
 // epoch is the time at which all clocks start, before their offsets.

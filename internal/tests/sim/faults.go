@@ -35,6 +35,8 @@ type Options struct {
 	Base       bool // the run begins by validating its initial state
 	FailOthers bool // with Flip: other nodes fail within 1.5 s after the flip
 
+	Devices float64 // the probability that a process has a device; the workload must then have a program
+
 	EpochReader time.Duration // the longest time to write an epoch's state, and to take it; 0 means no epoch states
 
 	StateWait time.Duration // how long nodes wait for a later state; 0 means stateWait
@@ -70,6 +72,8 @@ type Faults struct {
 	ClockRate  float64             // maximum relative clock drift; if positive, clocks also have random offsets
 	FixedPorts bool                // a restarted node listens on the same address
 	SharedDisk bool                // all nodes write to one directory
+
+	DevicesFail bool // most devices fail at a random wait: see devices.go
 
 	// Incidents, each injected at a random time between First and Last.
 	First, Last time.Duration

@@ -15,7 +15,9 @@ func (c *Cluster) joinFinishedRun() {
 		c.checks.allEnded = true
 		if c.checks.flipped == nil && c.chance(0.3) {
 			p := all[c.rnd.IntN(len(all))]
-			c.flipAt(p, c.rnd.IntN(1+len(p.state().Slots())))
+			if !c.flipInDevice(p) {
+				c.flipAt(p, c.rnd.IntN(1+len(p.state().Slots())))
+			}
 		}
 		c.arriveLate("latest")
 		if i := slices.IndexFunc(c.ids(), func(id string) bool { return c.process(id) == nil }); i >= 0 {
@@ -56,7 +58,7 @@ func (k *checks) servesState(p, donor *process, r wire.FollowRequest) {
 	if p.state().Transition != donor.state().Transition || k.flipped.mayDiffer(p) || k.flipped.mayDiffer(donor) {
 		return
 	}
-	if quickDigest(p.state()) == quickDigest(donor.state()) {
+	if p.quickDigest() == donor.quickDigest() {
 		k.fail("copy", "%s copies the state of version %d from %s, but already has it", p.name(), p.state().Transition, donor.name())
 	}
 }

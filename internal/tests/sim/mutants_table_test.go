@@ -18,6 +18,8 @@ var directedTests = map[string]string{
 	"donor-leaves-at-once":        "TestALeavingDonorHandsItsStateOverOrSaysThatItCouldNot",
 	"stopped-run-resumed":         "TestAJoinedMachineFollowsTheSecondRunAtItsAddress",
 	"second-run-ignored":          "TestAJoinedMachineFollowsTheSecondRunAtItsAddress",
+	"snapshot-of-a-stale-mirror":  "TestSeedsWithDevices",
+	"lost-state-kept":             "TestSeedsWithDevices",
 	"part-lost":                   "TestExchangesGiveTheSameBitsOnOneToNineNodes",
 	"part-corrupt-in-transit":     "TestAPartThatIsCorruptedInTransitIsSentAgain",
 	"parts-not-in-digest":         "TestACorruptPartNamesItsNodeAndNoOther",
@@ -27,6 +29,16 @@ var directedTests = map[string]string{
 // mutants lists the bugs. Each comment states the bug and its consequence; I1 to I10 are the invariants in
 // ARCHITECTURE.md.
 var mutants = []mutant{
+	// The vectors of a state on a device are not refreshed. A checkpoint has the weights of an earlier version.
+	{"snapshot-of-a-stale-mirror", "internal/engine/step/mirror.go", []edit{{
+		`s.resident.Fetch(s.ofProgram())`,
+		`_ = s.ofProgram()`,
+	}}},
+	// A node continues although its device has failed with the only copy of its state.
+	{"lost-state-kept", "internal/node/replica/exit.go", []edit{{
+		`n.state == nil || n.hasLostState ||`,
+		`n.state != nil || n.hasLostState ||`,
+	}}},
 	// A stale proposal is accepted. A late message interrupts or restarts a view.
 	{"skip-generation-check", "internal/net/view/member.go", []edit{{
 		`case !newer(v.Generation, name, m.generation, m.generationName):`,

@@ -29,7 +29,8 @@ type process struct {
 	host        *replica.Host
 	task        *step.Task // the workload's task, with datasets that record what is read
 	engine      *step.Engine
-	paused      *step.Attempt // whose computation has paused at an exchange
+	device      *processDevice // nil if it computes on its CPU
+	paused      *step.Attempt  // whose computation has paused at an exchange
 
 	alive        bool
 	exit         *replica.Exit // nil while it runs and after a kill
@@ -156,6 +157,7 @@ func (c *Cluster) startAfter(restarts replica.Restarts, data view.DataCopy, id s
 	p.addr = cmp.Or(c.inherited[id], p.addr)
 	p.clock = c.newClock()
 	p.task = c.workload.taskFor(p)
+	p.drawDevice()
 	p.engine = step.NewEngine(p.task, 1)
 	p.engine.InjectFault(p.flipGradient)
 	p.engine.InjectPartFault(p.flipPart)
@@ -185,7 +187,7 @@ func (c *Cluster) startAfter(restarts replica.Restarts, data view.DataCopy, id s
 		CopyInView: c.opt.Faults.CopyInView, Stay: c.opt.Stay, Standby: c.opt.Standby,
 		Base: p.base(), Sums: p.engine.Sums(), Large: c.opt.Large, Store: p.store, StateWait: cmp.Or(c.opt.StateWait, stateWait),
 		OfferEpoch: p.epochOfferer(), Returned: restarts.Returns > 0, CanResume: p.task.Job.CanResume,
-		Interrupted: c.workload.interrupted, Feed: p.feeder(),
+		Interrupted: c.workload.interrupted, Feed: p.feeder(), EpochEnded: c.epochEnded,
 	}, state, p)
 	c.checks.started(p, state)
 	p.handle(p.host.Begin)
@@ -479,6 +481,7 @@ func (p *process) Follow(addr string, r wire.FollowRequest, silence time.Duratio
 				answer(nil, err)
 				return
 			}
+			p.c.checks.hasItsState(to, "serves a piece")
 			if !r.State {
 				p.c.checks.offersEntries(to, got)
 			}
@@ -560,6 +563,10 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		return func() {}
 	}
 	over, waited := false, time.Duration(0)
+	var spotChecks, compiling time.Duration
+	if p.c.extraTime != nil {
+		spotChecks, compiling = p.c.extraTime(p, a, r)
+	}
 	before := hashVectors(params)
 	finish := func(canceled bool) {
 		if over {
@@ -567,7 +574,8 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		}
 		p.pastWork += p.currentWork()
 		over, p.computing, p.shards.awaited = true, false, ""
-		if hashVectors(params) != before && (p.c.checks.flipped == nil || p.c.checks.flipped.node != p) {
+		isMirror := p.device != nil // which a copy of the state may refresh
+		if !isMirror && hashVectors(params) != before && (p.c.checks.flipped == nil || p.c.checks.flipped.node != p) {
 			p.c.checks.fail("overlap", "%s: the parameters changed during a computation", p.name())
 		}
 		if canceled {
@@ -590,6 +598,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 		}
 		p.hasOnlyMean = c.Grad != nil && c.Grad.Direct()
 		c.DataWait, c.Uncached = waited, p.shards.uncached
+		c.SpotCheckTime, c.Compiling = spotChecks, compiling
 		if !p.rehearsing && !a.Base && err == nil {
 			p.c.checks.computed(p, a, p.trainedIDs(a, r, c))
 		}
@@ -597,7 +606,7 @@ func (p *process) Compute(a *step.Attempt, r shard.Range, params []float32, read
 	}
 	p.awaitShards(a, &over, func(d time.Duration) {
 		waited = d
-		p.after(p.betweenExchanges(a, p.computeTime(r)), func() { finish(false) })
+		p.after(p.betweenExchanges(a, p.computeTime(r))+spotChecks+compiling, func() { finish(false) })
 	})
 	return func() { p.after(p.c.between(0, p.c.opt.Faults.Layer), func() { finish(true) }) }
 }
@@ -612,7 +621,7 @@ func (p *process) computeTime(r shard.Range) time.Duration {
 	if p.c.unitTime != nil {
 		return time.Duration(r.Len()) * p.c.unitTime(p)
 	}
-	d := p.c.between(p.c.opt.Compute/2, p.c.opt.Compute)
+	d := time.Duration(p.timeUsed() * float64(p.c.between(p.c.opt.Compute/2, p.c.opt.Compute)))
 	share := 3 * float64(r.Len()) / float64(step.MostUnits(p.task)) // relative to a third of the step
 	if p.task.HasPeriods() && p.state().Next == step.Evaluate {
 		share /= scoringSpeedup
@@ -624,6 +633,7 @@ func (p *process) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
 	if !p.emit(s) {
 		return
 	}
+	p.c.checks.hasItsState(p, "writes a checkpoint")
 	if p.saving {
 		p.c.checks.fail("overlap", "%s writes two checkpoints at once", p.name())
 	}
@@ -653,6 +663,7 @@ func (p *process) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
 
 func (p *process) Committed(c replica.Committed) {
 	p.logf("commits version %d (%s, step %d)", c.Version, c.Kind, c.Step)
+	p.c.checks.hasItsState(p, "commits a version")
 	p.c.addToHistory(c.Version)
 	p.c.addToHistory(c.Digest)
 	// A real node averages its speed over many steps, so the short last step of an epoch hardly counts.
@@ -668,6 +679,7 @@ func (p *process) Report(e report.Event) {
 	if p.alive {
 		p.Record(e)
 		p.c.checks.reported(p, e)
+		p.emit(e)
 	}
 }
 

@@ -43,12 +43,12 @@ type Workload struct {
 // digests returns, by version, the quick digests of the states of a single node without faults.
 func (w *Workload) digests() map[uint64]uint64 {
 	w.once.Do(func() {
-		w.byVersion = map[uint64]uint64{0: quickDigest(w.Task.Start())}
+		w.byVersion = map[uint64]uint64{0: w.quickDigest(w.Task.Start())}
 		c := newCluster(Options{Workload: w, Nodes: 1, Compute: 2 * time.Millisecond, Faults: LatencyOnly()})
 		c.hook = func(alone *process, e any) {
 			if _, is := e.(replica.Committed); is {
 				s := alone.state()
-				w.byVersion[s.Transition] = quickDigest(s)
+				w.byVersion[s.Transition] = w.quickDigest(s)
 			}
 		}
 		c.startNodes()
@@ -269,9 +269,21 @@ func hashVectors(vectors ...[]float32) uint64 {
 
 func mixHash(h, x uint64) uint64 { return bits.RotateLeft64((h^x)*1099511628211, 23) }
 
-// quickDigest is a fast digest of the visible parts of a state.
-func quickDigest(s *step.State) uint64 {
-	h := hashVectors(append(s.Slots(), s.Params())...)
+// quickDigest returns that of the state of a process.
+func (p *process) quickDigest() uint64 {
+	defer p.observe()()
+	return p.c.workload.quickDigest(p.state())
+}
+
+// quickDigest is a fast digest of the visible parts of a state. It does not read the vectors of a program, since that
+// would refresh them from a device, and so hide that a node has forgotten to.
+func (w *Workload) quickDigest(s *step.State) (h uint64) {
+	if w.Task.Program != nil {
+		sums := step.ChecksumsOf(s, step.Sequential)
+		h = mixHash(mixHash(0, sums.Watch), sums.Audit)
+	} else {
+		h = hashVectors(append(s.Slots(), s.Params())...)
+	}
 	for _, x := range []uint64{s.Transition, s.Step, s.Samples, s.Skipped, s.Repeats, uint64(len(s.History)), uint64(len(s.Next))} {
 		h = mixHash(h, x)
 	}

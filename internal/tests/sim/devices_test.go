@@ -1,0 +1,80 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/testutil/testjobs"
+)
+
+// deviceWorkloads returns a workload for each kind of program.
+func deviceWorkloads(t *testing.T) []*Workload {
+	t.Helper()
+	return append(tracedWorkloads(t),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Epochs: 8}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 3, Epochs: 12}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 2, Coupled: true, Epochs: 10}),
+		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 4, Epochs: 14, More: "sync: {local_steps: 1, bits: 6}"}),
+	)
+}
+
+// TestSeedsWithDevices runs random schedules in which devices and CPUs train together. The flags -from, -seeds and
+// -seed select them, as for TestSeeds.
+func TestSeedsWithDevices(t *testing.T) {
+	t.Parallel()
+	loads, start := deviceWorkloads(t), time.Now()
+	draw := func(seed int) Options {
+		o := Draw(uint64(seed), loads)
+		o.withDevices()
+		return o
+	}
+	if *seed >= 0 {
+		runOne(t, draw(*seed))
+		return
+	}
+	results := make([]*Result, *seeds/4)
+	onAllCores(len(results), func(i int) (more bool) {
+		results[i] = Run(draw(*from + i))
+		return results[i].Failure == nil || !*stop
+	})
+	logSummary(t, results, time.Since(start))
+	var faults []string
+	for _, r := range results {
+		if r == nil {
+			continue
+		}
+		if faults = append(faults, r.Faults...); r.Failure != nil {
+			exitIfFound(r)
+			t.Errorf("seed %d: %s", r.Seed, r.Failure)
+		}
+	}
+	const seedsForAllSites = 500
+	for _, site := range failureSites {
+		if len(results) >= seedsForAllSites && !slices.Contains(faults, site.name) {
+			t.Errorf("no schedule has the fault %s: does %s still wait for the device?", site.name, site.caller)
+		}
+	}
+}
+
+func TestTheEndOfAnEpochShowsTheSameTensorsOnADevice(t *testing.T) {
+	t.Parallel()
+	w := tracedWorkload(t, testjobs.Traced{Epochs: 2})
+	shown := func(devices float64) (hashes []uint64) {
+		o := quietOptions(1, w, 1)
+		o.Devices = devices
+		mustRun(t, o, func(c *Cluster) {
+			c.epochEnded = func(e step.EpochState) {
+				for _, x := range e.Tensors() {
+					hashes = append(hashes, hashVectors(x.Data))
+				}
+			}
+			c.startNodes()
+		})
+		return hashes
+	}
+	if got, want := shown(1), shown(0); len(want) == 0 || !slices.Equal(got, want) {
+		t.Errorf("the hashes are %x on a device, and %x on a CPU", got, want)
+	}
+}
