@@ -39,7 +39,7 @@ type (
 // Entry is the name of the kernel in a module.
 const Entry = "k"
 
-// A Launch runs a kernel whose parameters are addresses.
+// A Launch runs a kernel whose parameters have 64 bits. Most are addresses.
 type Launch struct {
 	Kernel          Kernel
 	Blocks, Threads int

@@ -125,6 +125,7 @@ func (g *graph) lowerGraph(source *device.Graph) []*group {
 			g.phase++
 		}
 	}
+	g.bundles = len(replaced) > 0
 	return g.finish(replacements, replaced, writers...)
 }
 

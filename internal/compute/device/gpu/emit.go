@@ -20,9 +20,9 @@ const Multiprocessors = 132
 // An emitter writes the kernel of a group.
 type emitter struct {
 	*ptx.Kernel
-	options Tuning
-	group   *group
-	arrays  map[*tensor]ptx.Value // the address of each root
+	options   Tuning
+	group     *group
+	arguments map[*tensor]ptx.Value
 
 	guard   ptx.Value               // of loads and stores
 	outer   map[ptx.Value]ptx.Value // the guard that each was derived from
@@ -34,7 +34,7 @@ type emitter struct {
 // emit sets the code, the arguments and the size of a group's launch.
 func emit(g *group, options Tuning) {
 	e := &emitter{options: options, group: g, unroll: mostUnrolled}
-	e.arrays, e.outer = map[*tensor]ptx.Value{}, map[ptx.Value]ptx.Value{}
+	e.arguments, e.outer = map[*tensor]ptx.Value{}, map[ptx.Value]ptx.Value{}
 	switch t := g.leader; {
 	case t == nil:
 		e.mapKernel()
@@ -88,13 +88,18 @@ func (e *emitter) computeAt(i ptx.Index) {
 	}
 }
 
+// argument returns the address of a root, or the bits of a counter.
+func (e *emitter) argument(t *tensor) ptx.Value {
+	if _, ok := e.arguments[t]; !ok {
+		e.arguments[t], e.group.args = e.Param(), append(e.group.args, t)
+	}
+	return e.arguments[t]
+}
+
 func (e *emitter) array(t *tensor) ptx.Array {
 	root := t.root()
-	if _, ok := e.arrays[root]; !ok {
-		e.arrays[root], e.group.args = e.Param(), append(e.group.args, root)
-	}
 	return ptx.Array{
-		Address: e.arrays[root], Type: registerType(t.typ), IsBytes: t.typ.Size() == 1, ReadOnly: !e.group.writes(root),
+		Address: e.argument(root), Type: registerType(t.typ), IsBytes: t.typ.Size() == 1, ReadOnly: !e.group.writes(root),
 	}
 }
 

@@ -17,6 +17,9 @@ const (
 	mostArgs         = 64  // loads of a formula, or members of a group
 )
 
+// mostBundled is the greatest span of unrelated tensors that share a kernel. A launch takes longer than their work.
+const mostBundled = 1 << 15
+
 // A group is what one kernel computes: tensors of one span, each of which reads the others only at its own position.
 type group struct {
 	members []*tensor
@@ -86,7 +89,7 @@ func (g *graph) finish(values, targets []view, writers ...*tensor) []*group {
 			t.pin().escapes, writers = true, append(writers, t)
 		}
 	}
-	groups := fuse(g.chooseStored(writers), g.isLoop)
+	groups := fuse(g.chooseStored(writers), g.bundles)
 
 	// A writer whose target is still needed keeps its own memory, and is copied at the end.
 	lastRead := map[*tensor]int{}
@@ -224,9 +227,9 @@ func (t *tensor) shouldBeStored(evaluations int, isRepeated bool) bool {
 }
 
 // fuse divides stored tensors among groups. A tensor joins a group that computes one of its operands, or loads one.
-// In the body of a loop, where launches take most of the time, any recent group will do.
-func fuse(stored []*tensor, isLoop bool) (groups []*group) {
-	readers := map[*tensor][]*group{}
+// With bundles, the latest group of its span will do too.
+func fuse(stored []*tensor, bundles bool) (groups []*group) {
+	readers, latest := map[*tensor][]*group{}, map[int]*group{}
 	for position, t := range stored {
 		if t.resultOf != nil {
 			t.group = t.resultOf.group
@@ -246,14 +249,14 @@ func fuse(stored []*tensor, isLoop bool) (groups []*group) {
 		slices.SortStableFunc(producers, latestFirst)
 		slices.SortStableFunc(siblings, latestFirst)
 		candidates := slices.Concat(producers, siblings)
-		if isLoop {
-			candidates = append(candidates, groups[max(0, len(groups)-4):]...)
+		if bundles && t.span() <= mostBundled && latest[t.span()] != nil {
+			candidates = append(candidates, latest[t.span()])
 		}
 		if i := slices.IndexFunc(candidates, func(g *group) bool { return g.admits(t, reads, cost) }); i >= 0 {
 			t.group = candidates[i]
 		} else {
 			t.group = &group{span: t.span(), phase: t.phase, position: position}
-			groups = append(groups, t.group)
+			groups, latest[t.span()] = append(groups, t.group), t.group
 		}
 
 		g := t.group
@@ -300,7 +303,7 @@ func (g *group) admits(t *tensor, reads []read, cost int) bool {
 		isAlike := leader == nil || t.fold == nil || t.fold.equal(leader.fold.blocking)
 		return isAlike && !g.isSerial && g.cost+cost <= mostInFold(g.span)
 	case leader.product != nil:
-		return t.fold == nil && t.patch == nil && t.target == nil && g.cost+cost <= mostAfterProduct &&
+		return t.fold == nil && t.patch == nil && g.cost+cost <= mostAfterProduct &&
 			slices.Contains(reads, read{leader, true})
 	}
 	return false

@@ -25,12 +25,13 @@ type tensor struct {
 	product  *contraction
 	task     *task
 	control  *control
+	counter  *counter
 	resultOf *tensor // which has the control
 	data     []byte  // of a constant in memory
 
 	cost      int  // of the formula, in simple instructions
 	isSerial  bool // the formula has a loop
-	isLiteral bool // the formula is a constant
+	isLiteral bool // the formula is a constant or a counter, so any kernel can evaluate it
 
 	// A patch overwrites a part of its home. Its formula gives the elements of that part.
 	patch *patch
@@ -125,7 +126,7 @@ type graph struct {
 	tensors []*tensor         // in an order in which they can be computed
 	known   map[string][]view // the results of what has been added, by a key of the operation and its operands
 	phase   int               // no kernel computes tensors of two phases
-	isLoop  bool
+	bundles bool // launches take most of its time, as in the body of a loop or in an update: see fuse
 }
 
 func (c *compiler) newGraph() *graph { return &graph{compiler: c, known: map[string][]view{}} }
@@ -218,12 +219,16 @@ func (g *graph) constant(t program.Tensor) view {
 		stored.data = t.Data
 		return stored.as(dims...)
 	}
-	var bits uint64
-	for _, b := range slices.Backward(t.Data[:size]) {
+	return g.literal(t.Type, firstBits(t), dims)
+}
+
+// firstBits returns the first element of a tensor, as a register holds it.
+func firstBits(t program.Tensor) (bits uint64) {
+	for _, b := range slices.Backward(t.Data[:t.Type.Size()]) {
 		bits = bits<<8 | uint64(b)
 	}
 	if t.Type == program.Int8 {
-		bits = uint64(int8(bits))
+		return uint64(int8(bits))
 	}
-	return g.literal(t.Type, bits, dims)
+	return bits
 }

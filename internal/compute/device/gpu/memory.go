@@ -8,7 +8,8 @@ type space uint8
 const (
 	inArena space = iota
 	inConstants
-	inPlace // of the graph
+	inPlace  // of the graph
+	inLaunch // a counter is an argument, and has no memory
 )
 
 const (
@@ -52,7 +53,7 @@ func (p *Code) place(options Tuning) {
 	for i, g := range groups {
 		for _, t := range g.roots() {
 			switch {
-			case isPlaced[t] || t.space == inPlace:
+			case isPlaced[t] || t.space == inPlace || t.space == inLaunch:
 			case t.data != nil:
 				t.space, t.offset, p.constants = inConstants, p.ConstantBytes, append(p.constants, t)
 				p.ConstantBytes += t.alignedBytes()

@@ -108,7 +108,7 @@ func (w *work) ensureRecorded() error {
 		w.Close()
 		w.arena = d.arena
 		for _, groups := range w.code.sections {
-			w.sections = append(w.sections, w.record(groups))
+			w.sections = append(w.sections, w.record(groups, nil))
 		}
 	}
 	return d.failure
@@ -125,36 +125,26 @@ func (w *work) memory(t *tensor) device.Buffer {
 	return w.arena.Slice(t.offset, t.bytes())
 }
 
-// unrolled replaces each loop with a known number of iterations by these.
-func unrolled(groups []*group) (flat []*group) {
-	for _, g := range groups {
-		if c := g.control(); c != nil && c.isCounted {
-			flat = append(flat, slices.Repeat(unrolled(c.bodies[1]), c.iterations)...)
-		} else {
-			flat = append(flat, g)
-		}
-	}
-	return flat
-}
+// mostLaunches bounds a graph, since finding its dependencies takes quadratic memory.
+const mostLaunches = 1 << 13
 
 // record makes a graph of each stretch of launches that needs no decision of the host.
-func (w *work) record(groups []*group) (s sequence) {
+func (w *work) record(groups []*group, in *iteration) (s sequence) {
 	d := w.device
-	for groups = unrolled(groups); len(groups) > 0 && d.failure == nil; {
-		n := slices.IndexFunc(groups, func(g *group) bool { return g.control() != nil })
-		if n == 0 {
-			s, groups = append(s, w.direct(groups[0].control())), groups[1:]
+	for rest := unrolled(groups, in); len(rest) > 0 && d.failure == nil; {
+		stretch := rest[:min(len(rest), mostLaunches)]
+		if n := slices.IndexFunc(stretch, func(g instance) bool { return g.control() != nil }); n == 0 {
+			s, rest = append(s, w.direct(rest[0])), rest[1:]
 			continue
+		} else if n > 0 {
+			stretch = stretch[:n]
 		}
-		if n < 0 {
-			n = len(groups)
-		}
-		graph, err := d.card.Record(w.launches(groups[:n]))
+		graph, err := d.card.Record(w.launches(stretch))
 		if d.check(err) != nil {
 			break
 		}
-		most := longestTime(groups[:n])
-		w.graphs, groups = append(w.graphs, graph), groups[n:]
+		most := longestTime(stretch)
+		w.graphs, rest = append(w.graphs, graph), rest[len(stretch):]
 		s = append(s, func(context.Context) error {
 			d.launch(graph, most)
 			return nil
@@ -164,7 +154,7 @@ func (w *work) record(groups []*group) (s sequence) {
 }
 
 // longestTime returns a time that even the slowest card does not need for the products in some groups.
-func longestTime(groups []*group) time.Duration {
+func longestTime(groups []instance) time.Duration {
 	const leastOperationsPerNanosecond = 10
 	operations := 0.0
 	for _, g := range groups {
@@ -173,17 +163,21 @@ func longestTime(groups []*group) time.Duration {
 	return time.Duration(operations / leastOperationsPerNanosecond)
 }
 
-func (w *work) launch(g *group) card.Launch {
+func (w *work) launch(g instance) card.Launch {
 	l := card.Launch{Kernel: w.kernels[g.kernel].handle, Blocks: g.blocks, Threads: g.threads}
 	for _, t := range g.args {
-		l.Args = append(l.Args, card.Address(w.memory(t).Address))
+		if t.counter != nil {
+			l.Args = append(l.Args, card.Address(g.in.bitsOf(t.counter)))
+		} else {
+			l.Args = append(l.Args, card.Address(w.memory(t).Address))
+		}
 	}
 	return l
 }
 
 // launches lets each launch wait for the last writer of its memory, and a writer also for the readers since then. It
 // leaves out what follows from other dependencies.
-func (w *work) launches(groups []*group) (launches []card.Launch) {
+func (w *work) launches(groups []instance) (launches []card.Launch) {
 	writer, readers := map[*tensor][]int{}, map[*tensor][]int{}
 	ancestors := make([][]uint64, len(groups)) // a set of bits for each launch
 	for i, g := range groups {
@@ -217,10 +211,11 @@ func (w *work) launches(groups []*group) (launches []card.Launch) {
 }
 
 // direct returns the function with which the host runs a control.
-func (w *work) direct(c *control) func(context.Context) error {
+func (w *work) direct(g instance) func(context.Context) error {
+	c := g.control()
 	bodies := make([]sequence, len(c.bodies))
 	for i, groups := range c.bodies {
-		bodies[i] = w.record(groups)
+		bodies[i] = w.record(groups, g.in)
 	}
 	if c.op.Code == program.While {
 		return func(ctx context.Context) error { return w.while(ctx, c, bodies[0], bodies[1]) }
