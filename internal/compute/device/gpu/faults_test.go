@@ -110,7 +110,8 @@ func TestADeviceKeepsOnlyItsArena(t *testing.T) {
 	c := &ledger{Device: new(emulator.Device)}
 	d := gpu.New(c, gpu.Options{})
 	cases := []reference.Case{
-		reference.Sum(reference.SumOf{Lens: []int{70, 300}, Terms: 2, QuantizedBits: 4}), reference.Checksum(512, 700, -3),
+		reference.Sum(reference.SumOf{Lens: []int{70, 300}, Terms: 2, QuantizedBits: 4}),
+		reference.Checksum(512, 700, -3),
 	}
 	for seed := range uint64(4) { // whose arenas grow, and which have constants, loops and branches
 		cases = append(cases, devicetest.Random(seed).Case())

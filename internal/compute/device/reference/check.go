@@ -45,7 +45,8 @@ func (c Case) Compare(ctx context.Context, d device.Device) error {
 func Check(ctx context.Context, d device.Device) error {
 	const elements = 256
 	cases := []Case{
-		Elementwise(program.Float32, elements), Products(20, 24, 36), Winograd(1, 8, 1).Stacked(2).Case(), LongSums(1100),
+		Elementwise(program.Float32, elements), Products(20, 24, 36),
+		Winograd(1, 8, 1).Stacked(2).Case(), LongSums(1100),
 		Sum(SumOf{Lens: []int{70, 300}, Terms: 3, IsWhole: true}),
 		Sum(SumOf{Lens: []int{70, 300}, Terms: 2, QuantizedBits: 4}),
 		Checksum(512, 700, -30, 5), Embedding(2, 70, 20, 4, 1).Case(),

@@ -54,7 +54,8 @@ func Products(rows, columns, terms int) Case {
 	dot(b.Input(program.Float32.Of(rows, terms)), b.Input(program.Float32.Of(columns, terms)), 1, 1)
 	dot(b.Input(program.Float32.Of(terms, rows)), b.Input(program.Float32.Of(terms, columns)), 0, 0)
 	tiny := func(dims ...int) program.Value {
-		return b.Apply(program.Multiply, b.Input(program.Float32.Of(dims...)), b.Full(program.Float32.Of(dims...), 1e-30))
+		shape := program.Float32.Of(dims...)
+		return b.Apply(program.Multiply, b.Input(shape), b.Full(shape, 1e-30))
 	}
 	dot(tiny(3, terms+1), tiny(terms+1, 5), 1, 0)
 	return built(fmt.Sprintf("products of %d×%d with %d terms", rows, columns, terms), &b, outputs...).Case()
@@ -63,13 +64,15 @@ func Products(rows, columns, terms int) Case {
 // Winograd has a layer with 16 channels and 32 filters of depth×3×3, and the gradient of its filters.
 func Winograd(samples, side, depth int) Call {
 	var b program.Builder
-	x, w := b.Input(program.Float32.Of(samples, depth, side, side, 16)), b.Input(program.Float32.Of(depth, 3, 3, 16, 32))
+	x := b.Input(program.Float32.Of(samples, depth, side, side, 16))
+	w := b.Input(program.Float32.Of(depth, 3, 3, 16, 32))
 	convolve := func(kernel program.Value, sizes []int, axes program.ConvAxes) program.Value {
 		axes.FeatureGroups, axes.BatchGroups = 1, 1
 		op := program.Op{Code: program.Convolution, Args: []program.Value{x, kernel}, Convolution: &axes}
 		for i, padding := range []int{depth / 2, 1, 1} {
-			window := program.Window{Size: sizes[i], Stride: 1, Low: padding, High: padding, Dilation: 1, InputDilation: 1}
-			op.Window = append(op.Window, window)
+			op.Window = append(op.Window, program.Window{
+				Size: sizes[i], Stride: 1, Low: padding, High: padding, Dilation: 1, InputDilation: 1,
+			})
 		}
 		return b.Op(op)
 	}
@@ -87,7 +90,8 @@ func LongSums(terms int) Case {
 		x := b.Input(program.Float32.Of(dims...))
 		square := b.Apply(program.Multiply, x, x)
 		outputs = slices.Concat(outputs, []program.Value{
-			square, b.Reduce(program.Add, x, axis), b.Reduce(program.Add, square, axis), b.Reduce(program.Maximum, x, axis),
+			square, b.Reduce(program.Add, x, axis), b.Reduce(program.Add, square, axis),
+			b.Reduce(program.Maximum, x, axis),
 		})
 	}
 	return built("long sums", &b, outputs...).Case()

@@ -152,7 +152,8 @@ func TestKernelsLoadInParallel(t *testing.T) {
 			t.Fatal(err)
 		}
 		word := make([]byte, 4)
-		err = c.Do([]card.Command{{Action: card.Run, Graph: graph}, {Action: card.Read, Address: address, Data: word}}, 0)
+		read := card.Command{Action: card.Read, Address: address, Data: word}
+		err = c.Do([]card.Command{{Action: card.Run, Graph: graph}, read}, 0)
 		if got := binary.LittleEndian.Uint32(word); err != nil || int(got) != i {
 			t.Errorf("kernel %d stores %d (%v)", i, got, err)
 		}
@@ -246,6 +247,7 @@ func TestAChildEndsWithItsParentEvenIfItHangs(t *testing.T) {
 		ended, err = unix.Poll([]unix.PollFd{{Fd: int32(child), Events: unix.POLLIN}}, int(time.Minute.Milliseconds()))
 	}
 	if ended != 1 {
-		t.Errorf("the child outlives its parent (%v)", errors.Join(err, unix.PidfdSendSignal(child, unix.SIGKILL, nil, 0)))
+		err = errors.Join(err, unix.PidfdSendSignal(child, unix.SIGKILL, nil, 0))
+		t.Errorf("the child outlives its parent (%v)", err)
 	}
 }
