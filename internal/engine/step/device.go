@@ -22,8 +22,8 @@ func WithDevice(t *Task, d device.Device) (*Task, error) {
 	checksums := traced.Checksummer{PieceLen: pieceLen, Of: func(vector []float32) uint32 {
 		return Checksum(Sequential, [][]float32{vector})
 	}}
-	onDevice := *t
-	onDevice.trainer = &deviceTrainer{&programTrainer{t.Program}, traced.NewResident(t.Program, d, checksums)}
+	onDevice, resident := *t, traced.NewResident(t.Program, d, checksums)
+	onDevice.trainer = &deviceTrainer{&programTrainer{t.Program, resident.Further}, resident}
 	return &onDevice, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/ptx/emulator"
 	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
 
@@ -36,11 +37,13 @@ func deviceSolo(t *testing.T, tr testjobs.Traced, d device.Device, isAlone bool)
 	return r
 }
 
-// onEachDevice runs a test on each kind of device, alone and as in a group.
+// onEachDevice runs a test on each kind of device, alone and as in a group. The emulator needs seconds for many features.
 func onEachDevice(t *testing.T, name string, tr testjobs.Traced, test func(*testing.T, *Solo)) {
+	const manyFeatures = 1000
 	for _, isAlone := range []bool{true, false} {
-		for _, d := range []device.Device{new(reference.Device), emulatedCard(emulator.Faults{})} {
+		for i, d := range []device.Device{new(reference.Device), emulatedCard(emulator.Faults{})} {
 			t.Run(fmt.Sprintf("%s/%s/alone=%t", name, d.Name(), isAlone), func(t *testing.T) {
+				longtest.Case(t, i > 0 && tr.Features > manyFeatures)
 				t.Parallel()
 				test(t, deviceSolo(t, tr, d, isAlone))
 			})

@@ -28,11 +28,14 @@ import (
 //   - Losses and metrics are results of the program, whose terms travel in the headers: see program_trailers.go.
 //   - Commit runs the program's update in place of an optimizer, also for a test step: see program_commit.go.
 //   - All variables other than weights lie in one vector of the optimizer state.
-type programTrainer struct{ *traced.Program }
+type programTrainer struct {
+	*traced.Program
+	further func(text string, kind program.Kind, batchSize int) (*traced.Step, error) // compiles the step of a batch
+}
 
 // useProgram is setTrainer for a job with a program.
 func (t *Task) useProgram(compiled *traced.Program) {
-	p := &programTrainer{compiled}
+	p := &programTrainer{compiled, compiled.Further}
 	t.trainer, t.scalarNames = p, p.Scalars
 	var gradients []exact.Window
 	for _, w := range p.Windows {
@@ -63,7 +66,7 @@ func (s *State) ofProgram() traced.State { return traced.State{Weights: s.params
 // prepare compiles the step that a batch brings, if any.
 func (p *programTrainer) prepare(b *batches.Batch) {
 	if b.Program != "" {
-		_, _ = p.Further(b.Program, program.Train, b.Samples) // the kind matters only to the error, which bind reports
+		_, _ = p.further(b.Program, program.Train, b.Samples) // the kind matters only to the error, which bind reports
 	}
 }
 

@@ -89,7 +89,7 @@ func (t *Task) batchesOf(a *Attempt) (labels []batches.Label) {
 // stepFor returns the step that a batch brings, or else that of the job for its size.
 func (p *programTrainer) stepFor(kind program.Kind, l *batches.Label) (*traced.Step, error) {
 	if l.Program != "" {
-		return p.Further(l.Program, kind, l.Samples)
+		return p.further(l.Program, kind, l.Samples)
 	}
 	if step := p.Step(kind, l.Samples); step != nil {
 		return step, nil

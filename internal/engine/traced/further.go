@@ -40,11 +40,20 @@ type furtherStep struct {
 
 // Further returns the step in a text, which must be a program with the same state and only that step.
 func (p *Program) Further(text string, kind program.Kind, batchSize int) (*Step, error) {
+	return p.furtherStep(text, kind, batchSize, true)
+}
+
+// Further is like Program.Further, but does not ask that the host has memory for the step's passes.
+func (r *Resident) Further(text string, kind program.Kind, batchSize int) (*Step, error) {
+	return r.program.furtherStep(text, kind, batchSize, false)
+}
+
+func (p *Program) furtherStep(text string, kind program.Kind, batchSize int, isOnHost bool) (*Step, error) {
 	f := &p.further
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byText[text] == nil {
-		s, err := f.withRoom(func() (*Step, error) { return p.compileFurther(text) })
+		s, err := f.withRoom(func() (*Step, error) { return p.compileFurther(text, isOnHost) })
 		if err != nil {
 			return nil, fmt.Errorf("its program: %w", err)
 		}
@@ -94,7 +103,7 @@ func (f *furtherSteps) shrinkTo(bytes int64) {
 	}
 }
 
-func (p *Program) compileFurther(text string) (*Step, error) {
+func (p *Program) compileFurther(text string, isOnHost bool) (*Step, error) {
 	file, err := Decode(text)
 	if err != nil {
 		return nil, err
@@ -122,7 +131,9 @@ func (p *Program) compileFurther(text string) (*Step, error) {
 	}
 	more := s.constantBytes() + grown(needs.Node, p.needs.Node)
 	more += grown(needs.Exchanged, p.needs.Exchanged) * exchangeCopies
-	more += grown(needs.Lockstep, p.needs.Lockstep)
-	more += grown(needs.Thread+needs.Pass, p.needs.Thread+p.needs.Pass) * int64(runtime.GOMAXPROCS(0))
+	if isOnHost {
+		more += grown(needs.Lockstep, p.needs.Lockstep)
+		more += grown(needs.Thread+needs.Pass, p.needs.Thread+p.needs.Pass) * int64(runtime.GOMAXPROCS(0))
+	}
 	return s, checkMemory(fmt.Sprintf("the %s step for %d samples", s.Kind, s.BatchSize), more)
 }

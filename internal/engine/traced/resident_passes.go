@@ -8,6 +8,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/device"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/program/divide"
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
 	"github.com/dlnode/dlnode/internal/compute/rng"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
@@ -29,18 +30,44 @@ type Unit struct {
 	Index int
 }
 
+// groups joins the units that run the same functions.
+func (s Share) groups() (groups []group) {
+	for _, u := range s.Units {
+		variant := u.Step.plan.Microbatches[u.Index].Variant
+		if n := len(groups); n > 0 && groups[n-1].admits(u.Step, variant) {
+			groups[n-1].copies++
+		} else {
+			groups = append(groups, group{u.Step, variant, 1})
+		}
+	}
+	return groups
+}
+
+// mostStacked bounds the elements of a value in all microbatches of a group. A device may have indices of 32 bits, and
+// Winograd's algorithm needs tensors that are some times as large.
+const mostStacked = 1 << 29
+
+func (g group) admits(s *Step, variant int) bool {
+	return g.step == s && g.variant == variant && g.copies < mostStacked/s.largestLocal
+}
+
+// largestValue returns the most elements of a value that a microbatch computes, and at least 1.
+func largestValue(plan *divide.Plan) int {
+	largest := 1
+	for _, stage := range plan.Stages {
+		for _, call := range stage.Compute {
+			for _, shape := range call.Function.Shapes() {
+				largest = max(largest, shape.Len())
+			}
+		}
+	}
+	return largest
+}
+
 // keys returns the graphs of a share. Pooled batches of different shapes have one each if no exchange ties them
 // together, since a feed seldom repeats a combination of shapes.
 func (s Share) keys() (keys []graphKey) {
-	var key graphKey
-	for _, u := range s.Units {
-		next := group{u.Step, u.Step.plan.Microbatches[u.Index].Variant, 1}
-		if last := len(key.groups) - 1; last >= 0 && key.groups[last].step == next.step && key.groups[last].variant == next.variant {
-			key.groups[last].copies++
-		} else {
-			key.groups = append(key.groups, next)
-		}
-	}
+	key := graphKey{groups: s.groups()}
 	if s.Lead != nil && s.Lead.carried > 0 {
 		key.step = s.Lead
 	}

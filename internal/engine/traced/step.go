@@ -31,6 +31,8 @@ type Step struct {
 	gradient []divide.Transfer // the last sums that are in Program.Windows, in their order
 	trailer  divide.Exchange   // the rest of the last exchange
 
+	largestLocal int // see largestValue
+
 	windowsOf map[int][]int // by local slot: the indices of its sums in gradient
 
 	prepare []*fast.Plan   // by stage
@@ -100,6 +102,7 @@ func (s *Step) divide(described *program.Step) (err error) {
 	for i, value := range update.Function.Outputs[:states] {
 		s.keeps = append(s.keeps, int(value) < len(update.Args) && update.Args[value] == divide.Slot{Index: i})
 	}
+	s.largestLocal = largestValue(s.plan)
 	s.splitLastExchange()
 	return nil
 }
