@@ -19,9 +19,9 @@ Architecture: %s
 Maintainer: The dlnode authors <dlnode@localhost>
 Installed-Size: %d
 Suggests: ca-certificates
-Description: fault-tolerant distributed deep learning on CPUs
+Description: fault-tolerant distributed deep learning
  dlnode is an elastic, data-parallel trainer for neural networks that runs
- on any number of machines without GPUs. Nodes may fail, leave and join at
+ on any number of machines. Nodes may fail, leave and join at
  any time. Training is reproducible: the final model is bit-identical to
  the one that a single machine computes.
 `

@@ -17,7 +17,7 @@ jobs:
         stages: # each job compiles the program for as few targets as possible
           - build lint generated bench manifests packages
           - build test test-rest
-          - build demo browser chaos tensorboard onnx keras torch-oldest
+          - build demo browser chaos tensorboard onnx keras ptxas torch-oldest
           - race
           - amd64 arm64 cross
           - wine
