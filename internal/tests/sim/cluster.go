@@ -59,10 +59,12 @@ type Cluster struct {
 
 	epochEnded func(step.EpochState) // as in replica.HostConfig
 
-	replaceRead func(p *process, i int, id uint64) uint64                                              // replaces the ID of a sample that is read
-	failRead    func(i int) error                                                                      // returns the error of reading a sample, or nil
-	unitTime    func(p *process) time.Duration                                                         // compute time of one microbatch or virtual worker; overrides Options.Compute
-	extraTime   func(p *process, a *step.Attempt, r shard.Range) (spotChecks, compiling time.Duration) // of a computation
+	replaceRead func(p *process, i int, id uint64) uint64 // replaces the ID of a sample that is read
+	failRead    func(i int) error                         // returns the error of reading a sample, or nil
+	unitTime    func(p *process) time.Duration            // compute time of one microbatch or virtual worker; overrides Options.Compute
+
+	// extraTime returns what a computation takes in addition to its share.
+	extraTime func(p *process, a *step.Attempt, r shard.Range) (spotChecks, compiling time.Duration)
 }
 
 // epoch is the time at which all clocks start, before their offsets.

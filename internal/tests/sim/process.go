@@ -679,7 +679,6 @@ func (p *process) Report(e report.Event) {
 	if p.alive {
 		p.Record(e)
 		p.c.checks.reported(p, e)
-		p.emit(e)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/dlnode/dlnode/internal/node/replica"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/shard"
-	"github.com/dlnode/dlnode/train/report"
 )
 
 // The times of one microbatch. A step of the workload has six.
@@ -18,7 +17,9 @@ const (
 	slowUnit = 100 * fastUnit
 )
 
-var endlessWorkload = sharedWorkload(plain, lasting("endless", 10_000), func(j *job.Job) { j.Checkpoint.EverySteps = 0 })
+var endlessWorkload = sharedWorkload(plain, lasting("endless", 10_000), func(j *job.Job) {
+	j.Checkpoint.EverySteps = 0
+})
 
 // speedOptions has a network whose latency is small beside fastUnit.
 func speedOptions(w *Workload, nodes int, standby bool) Options {
@@ -103,7 +104,7 @@ func TestCompilationsChangeNeitherTheMembersNorTheirShares(t *testing.T) {
 			units int
 			shape uint64
 		}
-		compiled, changes := map[graph]bool{}, 0
+		compiled := map[graph]bool{}
 		c.unitTime = func(p *process) time.Duration {
 			if p.id == "node-2" {
 				return 100 * time.Millisecond
@@ -116,21 +117,14 @@ func TestCompilationsChangeNeitherTheMembersNorTheirShares(t *testing.T) {
 			}
 			return 0, compiling
 		}
-		c.hook = func(p *process, e any) {
-			switch e := e.(type) {
-			case replica.Committed:
-				if e.World != 3 || e.Generation != 1 {
-					c.failf("version %d has %d members, in generation %d", e.Version, e.World, e.Generation)
-				}
-			case report.Event:
-				if e.EventKind() == report.EventPace && p.id == "node-1" {
-					changes++
-				}
+		c.hook = func(_ *process, e any) {
+			if e, ok := e.(replica.Committed); ok && (e.World != 3 || e.Generation != 1) {
+				c.failf("version %d has %d members, in generation %d", e.Version, e.World, e.Generation)
 			}
 		}
 		c.startNodes()
 		c.timeUntil(200)
-		if changes != 1 {
+		if changes := c.process("node-1").shards.assignment.moves; changes != 1 {
 			c.failf("the shares have changed %d times, want once", changes)
 		}
 	})
