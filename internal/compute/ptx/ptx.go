@@ -108,7 +108,8 @@ func (k *Kernel) define(name string, t Type, source string, operands []Value) Va
 	if results == nil {
 		results = []Value{k.newRegister(t, depth)}
 		k.scopes[depth].known[key] = results
-		k.append(depth, &line{results: results, operands: operands, text: name + " " + results[0].String() + ", " + source})
+		text := name + " " + results[0].String() + ", " + source
+		k.append(depth, &line{results: results, operands: operands, text: text})
 	}
 	return results[0].As(t)
 }

@@ -247,7 +247,7 @@ func (p *devicePasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g 
 func (p *devicePasses) collect(_ context.Context, _ *worker, a *Attempt, c *Contribution) error {
 	c.trailers, c.carried, c.Compiling = p.allTrailers(), p.carried, p.compiling
 	if a.isKept {
-		c.fetch = func(gradient []float32) ([]float32, error) { return p.resident.ReadOutcome(a.program.step, gradient) }
+		c.fetch = func(dense []float32) ([]float32, error) { return p.resident.ReadOutcome(a.program.step, dense) }
 	}
 	return nil
 }

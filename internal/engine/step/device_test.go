@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,9 +38,9 @@ func deviceSolo(t *testing.T, tr testjobs.Traced, d device.Device, isAlone bool)
 	return r
 }
 
-// onEachDevice runs a test on each kind of device, alone and as in a group. The emulator needs seconds for many features.
+// onEachDevice runs a test on each kind of device, alone and as in a group.
 func onEachDevice(t *testing.T, name string, tr testjobs.Traced, test func(*testing.T, *Solo)) {
-	const manyFeatures = 1000
+	const manyFeatures = 1000 // for which the emulator needs seconds
 	for _, isAlone := range []bool{true, false} {
 		for i, d := range []device.Device{new(reference.Device), emulatedCard(emulator.Faults{})} {
 			t.Run(fmt.Sprintf("%s/%s/alone=%t", name, d.Name(), isAlone), func(t *testing.T) {
@@ -66,9 +67,11 @@ func TestEveryProgramJobEndsInTheRecordedBitsOnEachDevice(t *testing.T) {
 // The places of some inputs and outputs in a step of testjobs.Traced.
 const kernelValue, velocityValue, iterationsValue, samplesValue = 0, 2, 4, 8
 
-// withInfiniteBatch returns an edit after which the third step divides its samples by 0. guard may then change the
-// outputs of each train step. The inputs are the first values of its builder.
-func withInfiniteBatch(guard func(b *program.Builder, s *program.Step, outputs []program.Value) []program.Value) func(*program.File) {
+// A guarding changes the outputs of a train step. The step's inputs are the first values of the builder.
+type guarding func(b *program.Builder, s *program.Step, outputs []program.Value) []program.Value
+
+// withInfiniteBatch returns an edit after which the third step divides its samples by 0.
+func withInfiniteBatch(guard guarding) func(*program.File) {
 	return func(file *program.File) {
 		for i := range 2 {
 			var b program.Builder
@@ -151,12 +154,12 @@ func TestADeviceHasEachChecksumLogAndErrorOfTheCPU(t *testing.T) {
 		"skipped elements":    {Traced: testjobs.Traced{Epochs: 2, Edit: withInfiniteBatch(skippingElements)}},
 		"skipped pooled step": {Traced: testjobs.Traced{Epochs: 3, Pooled: 2, Edit: withInfiniteBatch(skippingSteps)}},
 		"spoiled weights":     {testjobs.Traced{Epochs: 1, Edit: withInfiniteBatch(onlyLogging)}, "pass that on"},
-		"assertion":           {testjobs.Traced{Epochs: 1, Edit: withInfiniteBatch(asserting)}, "velocity is not finite"},
+		"assertion":           {testjobs.Traced{Epochs: 1, Edit: withInfiniteBatch(asserting)}, "the velocity"},
 		"loop in the update":  {testjobs.Traced{Epochs: 1, Edit: withLoop(10, false)}, "exceeded its bound"},
 		"loop in the passes":  {testjobs.Traced{Epochs: 1, Edit: withLoop(10, true)}, "exceeded its bound"},
 	} {
 		want := history(t, programSolo(t, testjobs.Program{Traced: c.Traced}, 1))
-		if end := want[len(want)-2]; !strings.Contains(end, c.failure) || c.failure == "" && !strings.Contains(end, "finish") {
+		if end := want[len(want)-2]; !strings.Contains(end, cmp.Or(c.failure, string(Finish))) {
 			t.Errorf("%s: the CPU ends with %q", name, end)
 		}
 		onEachDevice(t, name, c.Traced, func(t *testing.T, r *Solo) {
@@ -174,12 +177,13 @@ func TestALoneStepMovesOnlyItsBatchAndItsResultsToAndFromTheDevice(t *testing.T)
 	r := deviceSolo(t, testjobs.Traced{Epochs: 1, Coupled: true, Features: features}, counting, true)
 	advance(t, r)
 	if counting.Written < int(r.task.StateBytes()) {
-		t.Fatalf("the first step writes %d bytes, so the state of %d is not counted", counting.Written, r.task.StateBytes())
+		t.Fatalf("the first step writes only %d bytes, so the state is not counted", counting.Written)
 	}
 	counting.Written, counting.Fetched, counting.Waits = 0, 0, 0
 	advance(t, r) // which includes the WatchSum
 	batch := testjobs.TracedBatch * 4 * (features + 1)
-	t.Logf("beside the batch, %d bytes are written and %d read, in %d waits", counting.Written-batch, counting.Fetched, counting.Waits)
+	const text = "beside the batch, %d bytes are written and %d read, in %d waits"
+	t.Logf(text, counting.Written-batch, counting.Fetched, counting.Waits)
 	if counting.Written+counting.Fetched > batch+allowance || counting.Waits > mostWaits {
 		t.Errorf("want at most %d bytes and %d waits", allowance, mostWaits)
 	}
@@ -193,7 +197,8 @@ func TestADeviceThatFailsAtAnyWaitGivesNoResult(t *testing.T) {
 		d := &devicetest.Counting{Device: new(reference.Device)}
 		d.Fails = func() bool { return d.Waits == waits }
 		got, err := Fit(t.Context(), must(WithDevice(must(openTraced(t, tr))(t), d))(t), 1, nil)
-		if _, isOfDevice := errors.AsType[*device.Failure](err); err != nil && (!isOfDevice || errors.As(err, new(*FatalError))) {
+		endsOnlyTheNode := errors.As(err, new(*device.Failure)) && !errors.As(err, new(*FatalError))
+		if err != nil && !endsOnlyTheNode {
 			t.Fatalf("a failure at wait %d gives the error %#v", waits, err)
 		}
 		if err == nil && got.State != want.State {

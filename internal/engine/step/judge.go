@@ -252,7 +252,8 @@ func (j *judge) compareSpotChecks() {
 	byMicrobatch := map[int][]claim{}
 	for rank := range hs {
 		claims := hs[rank].claims(rank)
-		if _, reported := hs[rank].overflowClaim(rank); reported && (a.Kind != Update || t.scheme.hasVirtualWorkers(a)) {
+		_, reported := hs[rank].overflowClaim(rank)
+		if reported && (a.Kind != Update || t.scheme.hasVirtualWorkers(a)) {
 			claims = claims[1:] // the others refer to the previous step, or to single microbatches
 		}
 		for _, c := range claims {

@@ -156,9 +156,12 @@ func (p *Pool) runWorkers(c *computation) (exchange []byte, err error) {
 
 // begin prepares a computation. Each of its workers has its first microbatch reserved: worker i takes number i, so that
 // it can be loaded before the step begins.
-func (p *Pool) begin(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) *computation {
+func (p *Pool) begin(
+	ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int),
+) *computation {
 	p.engine.begin(a, r, ready)
-	c := &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi), checks: a.extraSpotChecks(p.engine.task, r)}
+	c := &computation{ctx: ctx, attempt: a, params: params, lo: int64(r.Lo), hi: int64(r.Hi)}
+	c.checks = a.extraSpotChecks(p.engine.task, r)
 	if HasExchanges(p.engine.task, a) { // runWorkers computes the share in lockstep, and leaves only the spot checks
 		c.hi, r = c.lo, shard.Range{}
 	}

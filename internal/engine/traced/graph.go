@@ -75,7 +75,8 @@ type builder struct {
 }
 
 func (r *Resident) build(key graphKey) (_ *graph, err error) {
-	b := &builder{graph: &graph{graphKey: key, works: map[int]device.Work{}}, memory: &r.deviceMemory, program: r.program}
+	g := &graph{graphKey: key, works: map[int]device.Work{}}
+	b := &builder{graph: g, memory: &r.deviceMemory, program: r.program}
 	for i, v := range r.program.variables { // so place i is variable i
 		b.state = append(b.state, b.load(place{area: inState, offset: int(r.variables.offsets[i])}, v.Shape, 1))
 	}
@@ -133,8 +134,11 @@ func (b *builder) cut() {
 	b.Cut()
 }
 
-// apply calls the function that define builds from its inputs, for as many copies as the arguments have.
-func (b *builder) apply(args []device.Value, define func(*program.Builder, []program.Value) program.Value) device.Value {
+// A definition builds the output of a function from its inputs.
+type definition = func(*program.Builder, []program.Value) program.Value
+
+// apply calls a function that it defines, for as many copies as the arguments have.
+func (b *builder) apply(args []device.Value, define definition) device.Value {
 	var p program.Builder
 	var inputs []program.Value
 	copies := 1

@@ -109,7 +109,8 @@ func sumInIntegers(p *program.Builder, matrices []program.Value) program.Value {
 	field := p.Apply(program.ShiftRightLogical, bitcast(largest, program.Int64), integer(mantissaBits))
 	unitField := p.Apply(program.Add, field, integer(1-(TotalBits-bits.Len(uint(rows)))))
 	scale := power(p.Apply(program.Subtract, integer(2*bias), unitField))
-	unit := p.Apply(program.Select, p.Apply(program.IsFinite, largest), power(unitField), p.Full(p.Shape(largest), math.NaN()))
+	notANumber := p.Full(p.Shape(largest), math.NaN())
+	unit := p.Apply(program.Select, p.Apply(program.IsFinite, largest), power(unitField), notANumber)
 
 	terms := p.Apply(program.RoundEven, p.Apply(program.Multiply, x, p.Broadcast(scale, p.Shape(x).Dims, 1)))
 	totals := p.Reduce(program.Add, terms, 0)

@@ -111,7 +111,7 @@ func (p *passBuilder) storeGradients() {
 		if g.step.Kind != program.Train {
 			return
 		}
-		store := func(window int, args []device.Value, define func(*program.Builder, []program.Value) program.Value) {
+		store := func(window int, args []device.Value, define definition) {
 			v := p.apply(args, func(b *program.Builder, x []program.Value) program.Value {
 				return padded(b, define(b, x), p.program.Windows[window].rowLen())
 			})

@@ -166,8 +166,7 @@ func (p *Passes) bindUnits() {
 				pass := &p.Units[row]
 				pass.slots = slices.Grow(pass.slots[:0], len(shapes))[:len(shapes)]
 				for slot, offset := range r.locals[k] {
-					bytes := shapes[slot].Bytes()
-					pass.slots[slot] = program.Tensor{Shape: shapes[slot], Data: tensors.Bytes(r.block)[offset+number*bytes:][:bytes]}
+					pass.slots[slot] = placed{shapes[slot], offset + number*shapes[slot].Bytes()}.in(r.block)
 				}
 				pass.setMicrobatch(g.step, p.share.Units[row].Index)
 				row++
@@ -221,8 +220,7 @@ func (r boundGraph) receive(exchange int, received Received) {
 	clear(r.block[next.begin/4 : next.written/4])
 	slots, sent := make([]program.Tensor, len(s.plan.Shared)), s.plan.Stages[exchange].Exchange
 	for _, t := range transfersOf(sent) {
-		shape := s.plan.Shared[t.Whole]
-		slots[t.Whole] = program.Tensor{Shape: shape, Data: tensors.Bytes(r.block)[r.wholes.offsets[t.Whole]:][:shape.Bytes()]}
+		slots[t.Whole] = placed{s.plan.Shared[t.Whole], int(r.wholes.offsets[t.Whole])}.in(r.block)
 	}
 	totals, gathered := received(exchange)
 	unpackSums(slots, sent.Sums, totals)

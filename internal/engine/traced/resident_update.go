@@ -54,6 +54,11 @@ type placed struct {
 	offset int
 }
 
+// in returns the tensor, given the host's side of the messages.
+func (p placed) in(block []float32) program.Tensor {
+	return program.Tensor{Shape: p.Shape, Data: tensors.Bytes(block)[p.offset:][:p.Bytes()]}
+}
+
 // loadSum sets the shared slots of the gradient, with NaN where a guard has a flag. It returns the flags.
 func (b *builder) loadSum(slots []device.Value) (allFlags []device.Value) {
 	s, windows := b.step, b.program.Windows
@@ -73,7 +78,8 @@ func (b *builder) loadSum(slots []device.Value) (allFlags []device.Value) {
 		}
 		flags := load(len(windows)-len(b.program.guards)+len(allFlags), flagsShape)
 		allFlags = append(allFlags, flags)
-		slots[sum.Whole] = b.apply([]device.Value{flags, slots[sum.Whole]}, func(p *program.Builder, x []program.Value) program.Value {
+		args := []device.Value{flags, slots[sum.Whole]}
+		slots[sum.Whole] = b.apply(args, func(p *program.Builder, x []program.Value) program.Value {
 			isFlagged := p.Broadcast(p.Convert(x[0], program.Bool), shape.Dims, program.OtherAxes(flagsShape.Rank())...)
 			return p.Apply(program.Select, isFlagged, p.Full(shape, math.NaN()), x[1])
 		})
@@ -210,7 +216,7 @@ func (r *Resident) update(check, update *graph, start Start, trailers [][]byte) 
 	}
 	var results []program.Tensor
 	for _, p := range check.results {
-		results = append(results, program.Tensor{Shape: p.Shape, Data: tensors.Bytes(block)[p.offset:][:p.Bytes()]})
+		results = append(results, p.in(block))
 	}
 	results, isSpoiled := results[:len(results)-1], results[len(results)-1].Data[0] != 0
 	if err := program.Violation(s.assertions, results); err != nil {

@@ -39,8 +39,8 @@ func assemble(t *testing.T, kernels []string) {
 		t.Fatal(err)
 	}
 	for _, arch := range []string{"sm_80", "sm_90"} {
-		output, err := exec.CommandContext(t.Context(), *ptxas, "-arch", arch, "-O0", "-o", path+".cubin", path).CombinedOutput()
-		if err != nil {
+		assembler := exec.CommandContext(t.Context(), *ptxas, "-arch", arch, "-O0", "-o", path+".cubin", path)
+		if output, err := assembler.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v: %.2000s", arch, err, output)
 		}
 	}

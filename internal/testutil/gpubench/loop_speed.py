@@ -1,4 +1,4 @@
-"""loop_speed.py NET...: the time of a step that a user's loop sees with dlnode.torch on a GPU, with batches from Python."""
+"""loop_speed.py NET...: the time of a step that a user's loop sees with dlnode.torch on a GPU."""
 
 import itertools
 import sys

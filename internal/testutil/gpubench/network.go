@@ -105,8 +105,8 @@ feed: {training: true, largest_batch: %[3]d}
 epochs: 1
 `, n.name, steps, samples, microbatch)
 	example := append(ndarray.Float32NPYHeader(samples, width), make([]byte, 4*samples*width)...)
-	path := filepath.Join(n.dir, "job.yaml")
-	err = errors.Join(os.WriteFile(path, text, 0o600), os.WriteFile(filepath.Join(n.dir, "example.npy"), example, 0o600))
+	path, examplePath := filepath.Join(n.dir, "job.yaml"), filepath.Join(n.dir, "example.npy")
+	err = errors.Join(os.WriteFile(path, text, 0o600), os.WriteFile(examplePath, example, 0o600))
 	if err != nil {
 		return nil, err
 	}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# pack.sh FOLDER: after `make build`, packs all that on_card.sh needs. The machine with the GPU needs no Go and no network.
+# pack.sh FOLDER: after `make build`, packs all that on_card.sh needs. The machine with the GPU needs no Go.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")") folder=$(realpath -m "$1") stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
@@ -19,7 +19,8 @@ cp python/tests/torch/{conftest,cuda_scripts,loops,test_real_gpu}.py "$stage/pyt
 cp examples/torch/mnist.py "$stage/python"
 # Python 3.14 defers annotations by default, and 3.12 has to be told.
 find "$stage/python" -name '*.py' -exec sed -i '1i from __future__ import annotations' {} +
-python3 -m pip install --quiet --disable-pip-version-check --no-compile --target "$stage/python/site" filelock platformdirs
+python3 -m pip install --quiet --disable-pip-version-check --no-compile --target "$stage/python/site" \
+	filelock platformdirs
 
 for file in "${DLNODE_TEST_DATA:-/nonexistent}"/mnist/*.gz; do # without these, the example downloads them
 	[ ! -e "$file" ] || gunzip -c "$file" >"$stage/data/data/MNIST/raw/$(basename "$file" .gz)"

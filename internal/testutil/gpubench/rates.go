@@ -18,7 +18,8 @@ import (
 // The products with which a tile is timed have so many terms. The last two have 12 blocks for each multiprocessor.
 const longTerms, shortTerms, manyBlocks = 2048, 128, 12
 
-// measureRates times three products with each tile: one block for each multiprocessor, many blocks, and many short ones.
+// measureRates times three products with each tile: one block for each multiprocessor, many blocks, and many short
+// ones.
 func measureRates(ctx context.Context, c card.Device) error {
 	rates := gpu.DefaultRates()
 	recorded := &recorder{Device: c}
@@ -52,7 +53,9 @@ type trial struct {
 
 func (t *trial) compile(ctx context.Context, tile gpu.Tile) (err error) {
 	const down, across = 11, 12 // whose product is gpu.Multiprocessors
-	for _, size := range [][3]int{{down, across, longTerms}, {3 * down, 4 * across, longTerms}, {3 * down, 4 * across, shortTerms}} {
+	for _, size := range [][3]int{
+		{down, across, longTerms}, {3 * down, 4 * across, longTerms}, {3 * down, 4 * across, shortTerms},
+	} {
 		var b program.Builder
 		x := b.Input(program.Float32.Of(size[0]*tile.Rows, size[2]))
 		y := b.Input(program.Float32.Of(size[2], size[1]*tile.Columns))

@@ -81,7 +81,7 @@ func check(ctx context.Context, n *network) error {
 			if got != want || r.Watch() != cpu.Watch() {
 				return fmt.Errorf("%v: the card's state is %x, and the CPU's %x", n, got[:8], want[:8])
 			}
-			fmt.Printf("%v: the card and the CPU have the state %x after %d steps; logs %.4f\n", n, got[:8], steps, logs)
+			fmt.Printf("%v: card and CPU have the state %x after %d steps; logs %.4f\n", n, got[:8], steps, logs)
 			return nil
 		})
 	})

@@ -99,8 +99,8 @@ func segmentsOf(v device.Vector) (segments []segment, ofZeros uint32) {
 	return segments, crc32.Checksum(crcs, crc32.MakeTable(crc32.Castagnoli))
 }
 
-// crcTables returns the factor that moves each thread's last word to the end, and then the product of each value of each
-// digit with the factor of Horner's rule.
+// crcTables returns the factor that moves each thread's last word to the end, and then the product of each value of
+// each digit with the factor of Horner's rule.
 func crcTables() (tables []byte) {
 	for thread := range crcThreads {
 		tables = binary.LittleEndian.AppendUint32(tables, crc.Shift(crcThreads-thread))

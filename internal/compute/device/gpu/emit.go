@@ -99,7 +99,8 @@ func (e *emitter) argument(t *tensor) ptx.Value {
 func (e *emitter) array(t *tensor) ptx.Array {
 	root := t.root()
 	return ptx.Array{
-		Address: e.argument(root), Type: registerType(t.typ), IsBytes: t.typ.Size() == 1, ReadOnly: !e.group.writes(root),
+		Address: e.argument(root), Type: registerType(t.typ),
+		IsBytes: t.typ.Size() == 1, ReadOnly: !e.group.writes(root),
 	}
 }
 

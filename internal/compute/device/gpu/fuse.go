@@ -199,7 +199,8 @@ func (g *graph) chooseStored(outputs []*tensor) (stored []*tensor) {
 			}
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(g.tensors), func(t *tensor) bool { return evaluations[t] == nil || !t.isStored })
+	isAbsent := func(t *tensor) bool { return evaluations[t] == nil || !t.isStored }
+	return slices.DeleteFunc(slices.Clone(g.tensors), isAbsent)
 }
 
 func mostInFold(span int) int {

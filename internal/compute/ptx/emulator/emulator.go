@@ -4,8 +4,8 @@
 //
 //   - An access that is misaligned or outside an allocation is an error, and so is an unknown instruction.
 //   - New memory and shared memory are filled with a pattern, and each NaN that arithmetic returns has all bits set.
-//   - A thread runs alone from one barrier to the next. Threads and blocks run forward in one launch, and backward in the
-//     next. A graph runs each launch as late as its dependencies allow. So most races change a result.
+//   - A thread runs alone from one barrier to the next. Threads and blocks run forward in one launch, and backward in
+//     the next. A graph runs each launch as late as its dependencies allow. So most races change a result.
 package emulator
 
 import (

@@ -51,7 +51,8 @@ func start(lines int) (_ *child, err error) {
 	c := &child{process: exec.Command(fmt.Sprint("/proc/self/fd/", programFile)), exited: make(chan struct{})}
 	c.process.Args[0], c.process.ExtraFiles = programName, []*os.File{program}
 	c.process.Stdout, c.process.Stderr = &c.output, &c.output
-	c.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // after Ctrl-C, dlnode still needs the state on the card
+	// Ctrl-C must not reach the child, since dlnode then saves the state that is on the card.
+	c.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	defer func() {
 		for _, inherited := range c.process.ExtraFiles {
 			err = errors.Join(err, inherited.Close())

@@ -33,7 +33,8 @@ func Open(number int) (card.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := c.call(c.lines[0], request{Method: open, Number: uint64(number), Lines: len(c.lines)}, driverPatience)
+	opening := request{Method: open, Number: uint64(number), Lines: len(c.lines)}
+	answer, err := c.call(c.lines[0], opening, driverPatience)
 	if err != nil {
 		return nil, errors.Join(err, c.close())
 	}
