@@ -67,7 +67,11 @@ func (c *Cluster) readdressOne() {
 }
 
 // undisturbed is called when a group ends. If the only faults are unreachable joining nodes, a group of all other nodes must run on.
+// The exception is a joining node so fast that it has finished the run alone: the others then ask for its final state.
 func (k *checks) undisturbed(p *process, reason string) {
+	if k.c.hasEnded() {
+		return
+	}
 	ids := p.view().IDs()
 	if len(ids) == k.c.opt.Nodes && !slices.ContainsFunc(ids, func(id string) bool { return k.c.firewalls[id] != nil }) {
 		k.fail("admission", "the group of %s ends at version %d, although no other node can join: %s", p.name(), p.version, reason)
