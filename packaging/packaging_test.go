@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -42,7 +43,14 @@ func TestPackages(t *testing.T) {
 		}
 		tryWheel(t, src, wheels[0])
 	})
-	t.Run("source", func(t *testing.T) { tryWheel(t, src, src.root) })
+	t.Run("source", func(t *testing.T) {
+		from := src.root
+		if !strings.HasSuffix(src.version, "dirty") { // a URL lacks the changes that aren't committed
+			commit := strings.TrimSpace(command(t, src.root, "git", "rev-parse", "HEAD"))
+			from = "git+" + (&url.URL{Scheme: "file", Path: src.root}).String() + "@" + commit
+		}
+		tryWheel(t, src, from)
+	})
 	t.Run("sums", func(t *testing.T) { command(t, out, "sha256sum", "-c", "--quiet", "SHA256SUMS") })
 	t.Run("again", func(t *testing.T) {
 		if strings.HasSuffix(src.version, "dirty") {
@@ -95,7 +103,7 @@ func tryDeb(t *testing.T, src *source, path string) {
 	}
 }
 
-// tryWheel installs a wheel or a checkout into a new virtual environment, with the dependencies from pip's index.
+// tryWheel installs a wheel, a checkout or a URL into a new virtual environment, with the dependencies from pip's index.
 func tryWheel(t *testing.T, src *source, what ...string) {
 	env := t.TempDir()
 	if out, err := exec.Command("python3", "-m", "venv", env).CombinedOutput(); err != nil {
@@ -109,6 +117,27 @@ func tryWheel(t *testing.T, src *source, what ...string) {
 		if got := command(t, env, line[0], line[1:]...); !strings.HasPrefix(got, "dlnode "+src.version+",") {
 			t.Errorf("%s prints %q, want version %s", line, got, src.version)
 		}
+	}
+	tryTraining(t, src, env)
+}
+
+// tryTraining trains with the package in a virtual environment, outside the checkout, on the CPU and on an emulated GPU.
+// PyTorch takes minutes to install, so it comes from the environment of make torch.
+func tryTraining(t *testing.T, src *source, env string) {
+	libraries := func(env string) string {
+		const ask = "import sysconfig; print(sysconfig.get_path('purelib'))"
+		return strings.TrimSpace(command(t, "/", filepath.Join(env, "bin/python"), "-c", ask))
+	}
+	torch := libraries(filepath.Join(src.root, "bin/.torch"))
+	if err := os.WriteFile(filepath.Join(libraries(env), "torch.pth"), []byte(torch), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	command(t, env, "cp", filepath.Join(src.root, "packaging/testdata/train.py"), ".")
+	bytecode := "PYTHONPYCACHEPREFIX=" + filepath.Join(src.root, "bin/.torch/bytecode") // as in the Makefile
+	out := command(t, env, "env", "PATH=/usr/bin:/bin", "PYTHONPATH=", "PYTHONDONTWRITEBYTECODE=", bytecode,
+		"DLNODE_EMULATED_GPUS=ok", "bin/python", "train.py")
+	if !strings.Contains(out, "training on cuda:0") {
+		t.Errorf("the program has not used the GPU:\n%s", out)
 	}
 }
 
