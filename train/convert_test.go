@@ -47,7 +47,10 @@ func TestTheConversionOfAConfigDropsNoField(t *testing.T) {
 	}
 	// These fields change their type or their name on the way.
 	indirect := []string{"Data", "Task", "FromPeers", "Health", "Observers", "Line", "Epoch", "Status", "WithoutGradient"}
-	fields.CheckCopied(t, convert, indirect...)
+	fields.CheckCopied(t, convert, append(indirect, "Device")...)
+	if got := convert(Config{Device: "cuda"}); got.Device != "cuda" {
+		t.Error("Device is dropped")
+	}
 	if got := convert(Config{Data: dataset.Env{Offline: true}}); !got.Loader.Env.Offline {
 		t.Error("Data is dropped")
 	}

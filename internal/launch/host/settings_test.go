@@ -25,6 +25,7 @@ func TestEverySettingOfANodeIsSentOrLeftOutOnPurpose(t *testing.T) {
 	}
 	fields.CheckCopied(t, send,
 		"ReserveProc",         // each process decides it by its own environment
+		"DeviceShare",         // a host or a pod has one process, which takes all cards
 		"Expect", "ExpectFor", // dlnode train rejects their flags together with hosts
 		"Zone", "MinNodes", "Stay", "Transport", // dlnode train has no flags for these
 	)

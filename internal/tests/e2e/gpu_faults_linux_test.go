@@ -86,8 +86,8 @@ func TestAMachineOutlastsOneOfItsGPUs(t *testing.T) {
 
 func TestAnExpelledNodeLeavesItsGPUToASibling(t *testing.T) {
 	needEmulator(t)
-	p := newRun(t, tracedJob(t, "cnn/job", 1)).start("a", onCards("cuda", late("wrong")+",ok,ok", "--expect-for", "2m"))
-	p.finish()
+	p := newFleet(t, tracedJob(t, "cnn/job", 1)).start("a", onCards("cuda", late("wrong")+",ok,ok", "--expect-for", "2m"))
+	p.await("the sibling", func(o rig.Output) bool { return saidIn(o, "^a-cuda0: training") != nil })
 	p.saidOnce("^training on cuda:0", "^training on cuda:1", "^a-cuda0: training on cuda:0")
 	if text := p.event("expelled").Text; !strings.Contains(text, "cuda:0") {
 		t.Errorf("the node says %q", text)
