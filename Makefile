@@ -27,7 +27,7 @@ RACED_CORE = ./allreduce/rpc ./checkpoint ./checkpoint/mirror ./cluster ./intern
 RACED ?= $(RACED_CORE) ./internal/tests/chaos ./cmd/dlnode ./cmd/dlnode/internal/bench \
 	./dataset ./internal/data/archive ./internal/data/pack ./internal/data/table ./internal/interop/transformers ./gonumblas ./infer \
 	$(addprefix ./internal/data/,access download feed httprange hub parallel parts source tabular) \
-	./internal/draft ./internal/evaluate ./internal/family ./internal/rundir \
+	./internal/compute/device/gpu ./internal/draft ./internal/evaluate ./internal/family ./internal/rundir \
 	$(addprefix ./internal/engine/,diagnose inference rowsum step) \
 	$(addprefix ./internal/format/,gguf pieces) \
 	$(addprefix ./internal/launch/,access builds dispatch fleet host pipe runner supervise tuner ui) \
@@ -56,6 +56,8 @@ UNRACED := $(UNRACED)|^TestEveryTestJobEndsInTheRecordedBits$$|^TestLaterNumeric
 UNRACED := $(UNRACED)|^TestAwkwardNames|^TestOrdinaryLinks|^TestMNIST|^TestTheFingerprintOfMNIST
 UNRACED := $(UNRACED)|^TestTranscripts$$|^TestRandomLabels|^TestHugeChats|^TestASheetCannot|^TestNumerics3Loads
 UNRACED := $(UNRACED)|^TestPackedGradientsAreSmall$$|^TestMetricsEqualScikitLearn$$|^TestARandomLiteral
+UNRACED := $(UNRACED)|^TestRandomFunctionsHaveTheBitsOfTheCPU$$|^TestTheSuitePasses$$|^TestPlantedMistakesFail
+UNRACED := $(UNRACED)|^TestProductsMayEndWithinEachTile$$
 # It also skips the tests whose processes do what those of other tests do.
 UNRACED := $(UNRACED)|^TestARunIsFoundByItsIdentity$$|^TestTuneScripts$$/^(names|rules|search)$$
 UNRACED := $(UNRACED)|^TestLaunchScripts$$/^(columns|demo_offline|errors|fork|homes|resume)$$

@@ -56,7 +56,8 @@ func newDeviceMemory(p *Program) (m deviceMemory) {
 	m.variables, m.arguments = newLayout(shapes), newLayout(append(slices.Clip(shapes), program.Bool.Of()))
 	m.arguments.place(m.isFirstSlot())
 	for i, v := range p.variables {
-		if m.variables.place(i); v.IsLearningRate || v.Role == program.Metric {
+		m.variables.place(i)
+		if v.IsLearningRate || v.Role == program.Metric {
 			m.arguments.place(i)
 		}
 	}
@@ -104,7 +105,8 @@ func (r *Resident) reserve(wanted sizes, graphs ...*graph) error {
 	var more int64
 	var plans []device.Plan
 	for _, g := range graphs {
-		if wanted = wanted.max(g.sizes); len(g.works) == 0 {
+		wanted = wanted.max(g.sizes)
+		if len(g.works) == 0 {
 			plans = append(plans, g.plan)
 		}
 	}

@@ -193,7 +193,8 @@ func (p *Passes) Compute(ctx context.Context, received Received) error {
 	r, section := p.resident, p.next
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p.next++; section == 0 {
+	p.next++
+	if section == 0 {
 		r.writeArguments(p.share.Start)
 	}
 	for _, run := range p.runs {
@@ -276,7 +277,8 @@ func (r *Resident) summer(key summerKey) (device.Summer, error) {
 	sum := device.Sum{Terms: key.terms, Bits: key.bits, QuantizedBits: key.quantizedBits, IsWhole: key.isWhole}
 	for i, w := range r.program.Windows {
 		own := device.Window{Lo: w.Lo, Hi: w.Hi, IsQuantized: w.IsPooledGradient && key.quantizedBits > 0}
-		if own.Terms, own.Result = r.window(inTerms, 4, i, 0), r.window(inSum, 4, i, 0); !key.isWhole {
+		own.Terms, own.Result = r.window(inTerms, 4, i, 0), r.window(inSum, 4, i, 0)
+		if !key.isWhole {
 			own.Result = r.window(inTotals, 8, i, 0)
 		}
 		sum.Windows = append(sum.Windows, own)

@@ -86,7 +86,8 @@ func segmentsOf(v device.Vector) (segments []segment, ofZeros uint32) {
 			end := min((piece+1)*v.PieceLen, words)
 			n := min(p.Len()-done, end-at, mostWords)
 			s := segment{Address: p.Address + uint64(4*done), Words: uint32(n)}
-			if s.Factor = crc.Shift(end - at - n + pieces - piece); p.IsBytes {
+			s.Factor = crc.Shift(end - at - n + pieces - piece)
+			if p.IsBytes {
 				s.Address, s.IsBytes = p.Address+uint64(done), 1
 			}
 			segments, done, at = append(segments, s), done+n, at+n

@@ -158,7 +158,7 @@ func longestTime(groups []instance) time.Duration {
 	const leastOperationsPerNanosecond = 10
 	operations := 0.0
 	for _, g := range groups {
-		operations += g.problem().Operations()
+		operations += float64(g.problem().Operations())
 	}
 	return time.Duration(operations / leastOperationsPerNanosecond)
 }
