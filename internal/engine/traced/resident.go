@@ -153,6 +153,7 @@ func (r *Resident) verifyCopy() error {
 	sums, err := r.sumsOf(vectors)
 	for i := 0; i < len(vectors) && err == nil; i++ {
 		if sums[i] != nil && *sums[i] != r.checksums.Of(vectors[i]) {
+			r.isNewer = true // the vectors may be the wrong copy, so the state is lost and must not be saved
 			err = r.failure("the state was corrupted between its memory and the host's")
 		}
 	}

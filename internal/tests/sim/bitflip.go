@@ -16,7 +16,6 @@ type bitFlip struct {
 	node      *process
 	what      string
 	at        uint64 // version of its state at the flip
-	inDevice  bool   // the bit is one of the state in the memory of its device
 	undecided bool   // a node has reported that no majority identifies the faulty node
 
 	gradient     bool // its gradients are wrong from then on

@@ -137,7 +137,7 @@ func (c *Cluster) flipInDevice(p *process) bool {
 	if err := errors.Join(err, d.Device.Wait()); err != nil {
 		c.checks.fail("simulator", "%v", err)
 	}
-	c.checks.flipped = &bitFlip{node: p, at: p.state().Transition, what: "its device", inDevice: true}
+	c.checks.flipped = &bitFlip{node: p, at: p.state().Transition, what: "its device"}
 	c.trace.fault("flip-in-device")
 	p.logf("a bit flips in the memory of its device")
 	return true
@@ -153,7 +153,7 @@ func (k *checks) explainsDeviceFailure(p *process, err error) bool {
 	if errors.As(err, new(*step.FatalError)) {
 		k.fail("device", "the device of %s ends the run: %v", p.name(), err)
 	}
-	return p.device.hasFailed || k.flipped != nil && k.flipped.inDevice && k.flipped.node == p
+	return p.device.hasFailed || k.flipped != nil && !k.flipped.gradient && k.flipped.node == p
 }
 
 // restartsAfterDevice reports whether a supervisor restarts a node whose device has failed. It always does once the

@@ -78,3 +78,14 @@ func TestTheEndOfAnEpochShowsTheSameTensorsOnADevice(t *testing.T) {
 		t.Errorf("the hashes are %x on a device, and %x on a CPU", got, want)
 	}
 }
+
+// A flipped bit can give a vector a value that its variable's type lacks. The copy to the device then shows the flip.
+func TestAStateThatDiffersFromItsCopyOnADeviceIsNotSaved(t *testing.T) {
+	t.Parallel()
+	o := Draw(714301529, deviceWorkloads(t))
+	o.withDevices()
+	r := rerunTraced(o)
+	if r.Failure != nil || count(r.Trace, "the state was corrupted between") == 0 {
+		t.Errorf("the flip has not ended its node, or a check has failed: %v", r.Failure)
+	}
+}

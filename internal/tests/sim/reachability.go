@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/dlnode/dlnode/internal/node/replica"
 )
 
 // firewall keeps some nodes from calling a node, as NAT does too. Its own calls, their answers, open streams and gossip pass.
@@ -67,9 +69,9 @@ func (c *Cluster) readdressOne() {
 }
 
 // undisturbed is called when a group ends. If the only faults are unreachable joining nodes, a group of all other nodes must run on.
-// The exception is a joining node so fast that it has finished the run alone: the others then ask for its final state.
+// The exception is a joining node so fast that it has finished the run alone, or has made the feed delete batches.
 func (k *checks) undisturbed(p *process, reason string) {
-	if k.c.hasEnded() {
+	if k.c.hasEnded() || reason == replica.ErrBehindFeed.Error() {
 		return
 	}
 	ids := p.view().IDs()
