@@ -34,7 +34,7 @@ RACED ?= $(RACED_CORE) ./internal/tests/chaos ./cmd/dlnode ./cmd/dlnode/internal
 	./internal/engine/traced $(addprefix ./internal/net/,bucket gate mutualtls) \
 	$(addprefix ./internal/node/,agent inbox journal rendezvous startup swarm) \
 	$(addprefix ./internal/sys/,card/remote desktop files interrupt notify proc retry spool) \
-	$(addprefix ./internal/testutil/,rig watchdog) \
+	$(addprefix ./internal/testutil/,gpubench rig watchdog) \
 	./internal/observe/samples ./observe/tensorboard ./internal/observe/web ./train ./train/traintest
 
 # STRESSED also has the packages whose tests have goroutines, processes or sockets.

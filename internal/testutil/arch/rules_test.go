@@ -304,7 +304,8 @@ var testSettings = []string{"internal/testutil/longtest", "internal/testutil/rea
 
 // processProblems checks that only the command ends the process or reads the environment.
 func processProblems(s source) (bad []string) {
-	if s.test || top(s.path) == "cmd" || slices.Contains(testSettings, s.dir()) {
+	isCommand := top(s.path) == "cmd" || s.path == "internal/testutil/gpubench/main.go"
+	if s.test || isCommand || slices.Contains(testSettings, s.dir()) {
 		return nil
 	}
 	never := map[string][]string{

@@ -5,8 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
-
-	"golang.org/x/sync/errgroup"
+	"sync"
 
 	"github.com/dlnode/dlnode/internal/compute/device"
 	"github.com/dlnode/dlnode/internal/compute/device/gpu"
@@ -24,12 +23,14 @@ func measureRates(ctx context.Context, c card.Device) error {
 	rates := gpu.DefaultRates()
 	recorded := &recorder{Device: c}
 	trials := make([]trial, len(rates))
-	var compilers errgroup.Group
+	errs := make([]error, len(rates))
+	var compilers sync.WaitGroup
 	for i, r := range rates {
 		trials[i].device = gpu.New(recorded, gpu.Options{Tuning: gpu.Tuning{Rates: []gpu.Rate{r}}})
-		compilers.Go(func() error { return trials[i].compile(ctx, r.Tile) })
+		compilers.Go(func() { errs[i] = trials[i].compile(ctx, r.Tile) })
 	}
-	if err := compilers.Wait(); err != nil {
+	compilers.Wait()
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	for i := range rates {

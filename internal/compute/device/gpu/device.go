@@ -1,6 +1,7 @@
 package gpu
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -47,7 +48,10 @@ func (d *Device) Name() string { return d.info.String() }
 func (d *Device) Memory() (used, total int64) { return d.used.Load(), d.info.Bytes }
 
 // Close implements device.Device.
-func (d *Device) Close() error { return d.card.Close() }
+func (d *Device) Close() error {
+	_ = d.check(errors.New("it has been closed")) // so no later copy touches the card's memory
+	return d.card.Close()
+}
 
 // check keeps the first error of the card, and returns the device's failure.
 func (d *Device) check(err error) error {
