@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/dlnode/dlnode/internal/compute/ptx/emulator"
 	"github.com/dlnode/dlnode/internal/sys/card"
@@ -19,6 +21,9 @@ import (
 
 func main() {
 	log.SetFlags(0)
+	// A scheduler signals all processes of a job. dlnode then saves the state from the card, and this process ends
+	// with it.
+	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	var driver remote.Driver = nvidia{}
 	if list := os.Getenv("DLNODE_EMULATED_GPUS"); list != "" {
 		driver = emulated(list)
@@ -37,7 +42,7 @@ func (nvidia) Open(number int, window []byte) (card.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = device.Pin(window) // copies work without that, but more slowly
+	device.Pin(window)
 	return device, nil
 }
 

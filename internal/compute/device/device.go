@@ -14,8 +14,8 @@ import (
 	"fmt"
 )
 
-// A Device has a queue, to which Write, Read and the methods with the name Run append. It keeps its first failure, and
-// does nothing more after that.
+// A Device has a queue, to which Write, Read and the methods with the name Run append. Once the queue has failed, the
+// device does nothing more. Any other failure, such as a lack of memory, leaves it and its buffers as they were.
 //
 // Any goroutine may call Name, Memory and Compile at any time. Only one at a time may call the other methods, and
 // those of the values that they return.

@@ -18,6 +18,9 @@ import (
 // Header begins a module. Compute capability 8.0 is the first with a maximum that propagates NaN.
 const Header = ".version 7.0\n.target sm_80\n.address_size 64\n"
 
+// MostParams is the number of parameters that fit into the 4 KiB of a launch.
+const MostParams = 512
+
 // WarpSize is the number of threads that execute together.
 const WarpSize = 32
 

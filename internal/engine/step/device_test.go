@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/ptx/emulator"
 	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/internal/sys/card"
 	"github.com/dlnode/dlnode/internal/testutil/longtest"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
@@ -219,5 +220,40 @@ func TestAJobThatDoesNotFitADeviceIsRefusedWithBothSizes(t *testing.T) {
 	want := fmt.Sprintf("cuda:0 (emulated): the job needs %d MiB of its memory, but 2 MiB", needed>>20+1)
 	if failure == nil || !failure.IsPermanent || !strings.Contains(err.Error(), want) {
 		t.Errorf("got the error %v, want a permanent one with %q", err, want)
+	}
+}
+
+// A crowded card lacks the memory for any further graph, once it is full.
+type crowded struct {
+	card.Device
+	graphs int // that it can still record
+}
+
+func (c *crowded) Record(launches []card.Launch) (card.Graph, error) {
+	if c.graphs--; c.graphs < 0 {
+		return 0, errors.New("out of memory")
+	}
+	return c.Device.Record(launches)
+}
+
+func TestACardThatRunsOutOfMemoryKeepsTheStepsSoFar(t *testing.T) {
+	t.Parallel()
+	tr := testjobs.Traced{Epochs: 1}
+	for graphs := 0; ; graphs++ {
+		c := &crowded{new(emulator.Device), graphs}
+		r, cpu := deviceSolo(t, tr, gpu.New(c, gpu.Options{}), true), programSolo(t, testjobs.Program{Traced: tr}, 1)
+		for !r.Done() {
+			if _, err := r.Compute(t.Context()); err != nil {
+				break
+			}
+			r.Commit()
+			advance(t, cpu)
+		}
+		if ChecksumsOf(r.state, Sequential) != ChecksumsOf(cpu.state, Sequential) || r.Digest() != cpu.Digest() {
+			t.Fatalf("with room for %d graphs, version %d is lost: %v", graphs, r.Transition(), r.state.Lost())
+		}
+		if c.graphs >= 0 {
+			return
+		}
 	}
 }

@@ -100,6 +100,7 @@ func (f *furtherSteps) shrinkTo(bytes int64) {
 		oldest := f.recent.Remove(f.recent.Front()).(furtherStep)
 		delete(f.byText, oldest.text)
 		f.bytes -= oldest.bytes
+		oldest.step.isDropped.Store(true)
 	}
 }
 

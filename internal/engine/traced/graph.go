@@ -49,6 +49,7 @@ func (k graphKey) equal(other graphKey) bool {
 type graph struct {
 	graphKey
 	device.Graph
+	steps  []*Step // see stepsOf
 	places []place
 	sizes  sizes
 
@@ -75,7 +76,7 @@ type builder struct {
 }
 
 func (r *Resident) build(key graphKey) (_ *graph, err error) {
-	g := &graph{graphKey: key, works: map[int]device.Work{}}
+	g := &graph{graphKey: key, steps: key.stepsOf(), works: map[int]device.Work{}}
 	b := &builder{graph: g, memory: &r.deviceMemory, program: r.program}
 	for i, v := range r.program.variables { // so place i is variable i
 		b.state = append(b.state, b.load(place{area: inState, offset: int(r.variables.offsets[i])}, v.Shape, 1))

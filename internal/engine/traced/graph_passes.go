@@ -11,12 +11,11 @@ import (
 // A passBuilder assembles the graph of some microbatches.
 type passBuilder struct {
 	*builder
-	steps  []*Step // all have the same exchanges
 	shared map[*Step][]device.Value
 	local  [][]device.Value // by group
 }
 
-// stepsOf returns the distinct steps of a graph of passes. Its wholes are those of the first.
+// stepsOf returns the distinct steps of a graph. All have the same exchanges.
 func (k graphKey) stepsOf() (steps []*Step) {
 	for _, g := range append(slices.Clip(k.groups), group{step: k.step}) {
 		if g.step != nil && !slices.Contains(steps, g.step) {
@@ -27,7 +26,7 @@ func (k graphKey) stepsOf() (steps []*Step) {
 }
 
 func (b *builder) passes() {
-	p := &passBuilder{builder: b, steps: b.stepsOf(), shared: map[*Step][]device.Value{}}
+	p := &passBuilder{builder: b, shared: map[*Step][]device.Value{}}
 	for _, s := range p.steps {
 		p.shared[s] = b.sharedSlots(s)
 	}

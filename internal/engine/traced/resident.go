@@ -185,8 +185,8 @@ func (r *Resident) Checksums(vectors [][]float32) []*uint32 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	sums, err := r.sumsOf(vectors)
-	if err != nil {
-		r.drop(err)
+	if err != nil { // the host computes them, if it can still get the state
+		r.drop(r.fetch())
 		return make([]*uint32, len(vectors))
 	}
 	return sums

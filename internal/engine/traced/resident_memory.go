@@ -196,13 +196,22 @@ func (r *Resident) compiled(ctx context.Context, key graphKey, progress func()) 
 	return g, nil
 }
 
-// dropOldGraphs keeps the number of graphs within its bound. None may be in use.
+// dropOldGraphs drops the graphs beyond their bound, and those of dropped steps. None may be in use.
 func (m *deviceMemory) dropOldGraphs() {
-	for len(m.graphs) > mostGraphs {
-		m.graphs[0].unbind()
-		m.graphs[0].plan.Close()
-		m.graphs = slices.Delete(m.graphs, 0, 1)
-	}
+	old := slices.Clone(m.graphs[:max(0, len(m.graphs)-mostGraphs)])
+	isDropped := func(s *Step) bool { return s.isDropped.Load() }
+	m.dropGraphs(func(g *graph) bool { return slices.Contains(old, g) || slices.ContainsFunc(g.steps, isDropped) })
+}
+
+func (m *deviceMemory) dropGraphs(isUnwanted func(*graph) bool) {
+	m.graphs = slices.DeleteFunc(m.graphs, func(g *graph) bool {
+		if !isUnwanted(g) {
+			return false
+		}
+		g.unbind()
+		g.plan.Close()
+		return true
+	})
 }
 
 // writeArguments gives the device what a Start adds to the state.

@@ -143,8 +143,11 @@ func (p *Passes) Begin(ctx context.Context, r *Resident, s Share, progress func(
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := r.reserve(wanted, graphs...); err != nil {
-		return err
+	if r.reserve(wanted, graphs...) != nil { // the kernels and constants of other shapes may make room
+		r.dropGraphs(func(g *graph) bool { return !slices.Contains(graphs, g) })
+		if err := r.reserve(wanted, graphs...); err != nil {
+			return err
+		}
 	}
 	return r.hold(s.Start.State)
 }
@@ -217,7 +220,7 @@ func (p *Passes) Compute(ctx context.Context, received Received) error {
 
 // receive writes the result of an exchange to the messages.
 func (r boundGraph) receive(exchange int, received Received) {
-	s, next := r.stepsOf()[0], r.sections[exchange+1]
+	s, next := r.steps[0], r.sections[exchange+1]
 	clear(r.block[next.begin/4 : next.written/4])
 	slots, sent := make([]program.Tensor, len(s.plan.Shared)), s.plan.Stages[exchange].Exchange
 	for _, t := range transfersOf(sent) {

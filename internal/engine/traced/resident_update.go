@@ -148,9 +148,12 @@ func (r *Resident) Update(s *Step, start Start, o Outcome, isOnDevice bool) ([]f
 		}
 		logs, err = r.update(graphs[0], graphs[1], start, o.Trailers)
 	}
-	if failure, ok := errors.AsType[*device.Failure](err); ok {
-		r.isNewer = true // the caller advances the state in any case
-		r.drop(failure)
+	if errors.As(err, new(*device.Failure)) { // unless the state can be fetched, as it was before, it is lost
+		if err := r.fetch(); err != nil {
+			return nil, err
+		}
+		r.drop(nil)
+		return nil, ErrNotHeld
 	}
 	if errors.Is(err, plain.ErrBound) {
 		return nil, ErrBound

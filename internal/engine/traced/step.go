@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/compute/program/divide"
 	"github.com/dlnode/dlnode/internal/compute/program/fast"
 )
 
-// A Step is the train or test step for one form of batches, divided and compiled. It is immutable.
+// A Step is the train or test step for one form of batches, divided and compiled. It is safe for concurrent use.
 type Step struct {
 	Kind      program.Kind
 	BatchSize int
@@ -31,7 +32,8 @@ type Step struct {
 	gradient []divide.Transfer // the last sums that are in Program.Windows, in their order
 	trailer  divide.Exchange   // the rest of the last exchange
 
-	largestLocal int // see largestValue
+	isDropped    atomic.Bool // the program no longer keeps this further step, so a device should not either
+	largestLocal int         // see largestValue
 
 	windowsOf map[int][]int // by local slot: the indices of its sums in gradient
 

@@ -63,15 +63,22 @@ func (a *agent) offerIdleCores() {
 	if a.cfg.Hashing == nil || !a.hashing || a.host.Exit() != nil {
 		return
 	}
-	a.beginScoring()
-	a.cfg.Hashing(a.hostTask, step.Snapshot(a.task, a.host.Node().State()))
+	state := a.host.Node().State()
+	if final := step.Snapshot(a.task, state); state.Lost() == nil {
+		a.beginScoring()
+		a.cfg.Hashing(a.hostTask, final)
+	}
 }
 
-// digests returns the SHA-256 of the model and of the whole state, in hex. Both are empty if they would take long to compute.
+// digests returns the SHA-256 of the model and of the whole state, in hex. Both are empty if they would take long to
+// compute, or if the state is lost.
 func (a *agent) digests() (model, state string) {
 	if !a.host.KnowsDigests() && !a.hashesQuickly() {
 		return "", ""
 	}
 	m, s := a.host.Digests()
+	if !a.host.KnowsDigests() && a.host.Node().State().Lost() != nil {
+		return "", ""
+	}
 	return hex.EncodeToString(m[:]), hex.EncodeToString(s[:])
 }

@@ -17,6 +17,9 @@ type Info struct {
 	Capability      int    // the compute capability, times 10
 	Multiprocessors int
 
+	// IsPinned says that the card copies directly from and to the memory of commands. Otherwise copies are slower.
+	IsPinned bool
+
 	// Patience is the time after which the card counts as hung, if it has only little work.
 	Patience time.Duration
 }
@@ -66,9 +69,10 @@ type Command struct {
 }
 
 // A Device is a card. Any goroutines may call Load and Unload at any time, and only one at a time the other methods.
+// An error of Allocate, Load or Record leaves the card as it was.
 type Device interface {
 	Info() Info
-	// Spare returns the bytes of memory that no process uses.
+	// Spare returns the bytes that Allocate can still get.
 	Spare() (int64, error)
 	// Allocate returns memory with undefined contents, aligned to 256 bytes.
 	Allocate(bytes int) (Address, error)

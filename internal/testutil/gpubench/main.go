@@ -70,6 +70,9 @@ func withCard(use func(card.Device) error) error {
 	if err != nil {
 		return err
 	}
+	if !c.Info().IsPinned {
+		log.Printf("copies to %v are slow, since the driver cannot pin memory here", c.Info())
+	}
 	return errors.Join(use(c), c.Close())
 }
 

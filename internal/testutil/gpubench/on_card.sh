@@ -9,30 +9,32 @@
 #
 # The default is all but profile. It needs NVIDIA's driver, and Python 3.12 with PyTorch 2.11, torchvision and
 # pytest. The logs go to the directory RESULTS, by default ./results.
+# A part that takes more than PART_SECONDS, by default eight minutes, fails.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")" || exit
 results=$(realpath -m "${RESULTS:-results}") work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 for archive in *.tar.xz; do
-	tar -xJf "$archive" -C "$work" || exit
+	python3 -m tarfile --filter tar -e "$archive" "$work" || exit
 done
 mkdir -p "$results" && cd "$work" || exit
 export PATH=$work/site/bin:$PATH PYTHONPATH=$work/site PYTHONUNBUFFERED=1
 
-# logged NAME COMMAND... runs a command, prints the end of its output, and records its failure.
+# logged NAME COMMAND... runs a command until the deadline, prints the end of its output, and records a failure.
 logged() {
 	local name=$1 began=$SECONDS log=$work/$1.log
 	shift
-	"$@" >"$log" 2>&1 || echo "$name" >>"$work/failed"
+	timeout "$((deadline > SECONDS ? deadline - SECONDS : 1))" "$@" >"$log" 2>&1 || echo "$name" >>"$work/failed"
 	printf '== %s: %d s\n%s\n' "$name" $((SECONDS - began)) "$(cat "$log")" >>"$results/$part.txt"
 	printf '== %s: %d s\n%s\n' "$name" $((SECONDS - began)) "$(tail -n 8 "$log" | cut -c 1-200)"
 }
 
 kernels() {
 	local first network
-	logged suite gpu.test -card -test.v -test.run 'Suite|Tile|AtTheStart' -elements 65536 &
+	logged suite gpu.test -card -test.v -test.run 'Suite|Tile|AtTheStart|Concatenation' -elements 65536 &
 	for first in 0 1 2 3 4; do
-		logged "random$first" gpu.test -card -test.v -test.run Random -first $((2000000 + 1000 * first)) -seeds 1000 &
+		CUDA_CACHE_DISABLE=1 logged "random$first" \
+			gpu.test -card -test.v -test.run Random -first $((2000000 + 1000 * first)) -seeds 1000 &
 	done
 	for network in resnet18 mobilenet_v2 encoder lstm resnet50 gpt; do
 		logged "$network" gpubench check "$network" &
@@ -72,6 +74,7 @@ profile() {
 (($#)) || set -- kernels programs steps loops
 for part; do
 	nvidia-smi --query-gpu=name,driver_version --format=csv,noheader | tee "$results/$part.txt"
+	deadline=$((SECONDS + ${PART_SECONDS:-480}))
 	"$part"
 done
 [ ! -e failed ] || { echo "FAILED: $(paste -sd ' ' failed)" && exit 1; }

@@ -61,6 +61,10 @@ func (d *Device) check(err error) error {
 	return d.failure
 }
 
+// refusal returns the failure for an error after which the card still works, as after a lack of memory. So the state
+// on it can still be saved.
+func (d *Device) refusal(err error) error { return &device.Failure{Device: d.Name(), Err: err} }
+
 // Reserve implements device.Device.
 func (d *Device) Reserve(bytes int64, plans ...device.Plan) error {
 	arena := d.arena.Bytes
@@ -90,7 +94,7 @@ func (d *Device) Alloc(bytes int) (device.Buffer, error) {
 	}
 	address, err := d.card.Allocate(padded(bytes))
 	if err != nil {
-		return device.Buffer{}, d.check(fmt.Errorf("allocating %d MiB: %w", bytes>>20, err))
+		return device.Buffer{}, d.refusal(fmt.Errorf("allocating %d MiB: %w", bytes>>20, err))
 	}
 	d.used.Add(int64(padded(bytes)))
 	return device.Buffer{Address: uint64(address), Bytes: bytes}, nil

@@ -7,6 +7,8 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/device/devicetest"
 	"github.com/dlnode/dlnode/internal/compute/device/gpu"
 	"github.com/dlnode/dlnode/internal/compute/device/reference"
+	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/ptx"
 	"github.com/dlnode/dlnode/internal/compute/ptx/emulator"
 	"github.com/dlnode/dlnode/internal/sys/card"
 	"github.com/dlnode/dlnode/internal/sys/card/remote"
@@ -78,4 +80,23 @@ func TestTheCheckAtTheStartPasses(t *testing.T) {
 	if err := reference.Check(t.Context(), gpu.New(openCard(t), gpu.Options{})); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestAConcatenationMayHaveMorePartsThanAKernelHasParameters(t *testing.T) {
+	t.Parallel()
+	var b program.Builder
+	var parts []program.Value
+	call := reference.Call{Name: "a long concatenation"}
+	for i := range ptx.MostParams + 100 {
+		shape := program.Float32.Of(2, i%3)
+		parts = append(parts, b.Input(shape), b.Input(shape))
+		for k := range uint64(2) {
+			call.Inputs = append(call.Inputs, []program.Tensor{reference.Uniform(shape, 2*uint64(i)+k)})
+		}
+	}
+	var err error
+	if call.Function, err = b.Function(b.Concatenate(1, parts...)); err != nil {
+		t.Fatal(err)
+	}
+	compare(t, openCard(t), gpu.Tuning{}, call.Case())
 }

@@ -120,8 +120,11 @@ func (s *fixed) record(k *ptx.Kernel, blocks int) (err error) {
 		launch.Args = append(launch.Args, card.Address(b.Address))
 	}
 	graph, err := d.card.Record([]card.Launch{launch})
+	if err != nil {
+		return d.refusal(err)
+	}
 	s.graph = []card.Graph{graph}
-	return d.check(err)
+	return nil
 }
 
 // add adds a buffer with some data.

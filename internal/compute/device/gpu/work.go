@@ -107,9 +107,11 @@ func (w *work) ensureRecorded() error {
 	if w.sections == nil || w.arena != d.arena {
 		w.Close()
 		w.arena = d.arena
-		for _, groups := range w.code.sections {
-			w.sections = append(w.sections, w.record(groups, nil))
+		sections, err := w.recordEach(w.code.sections, nil)
+		if err != nil {
+			return err
 		}
+		w.sections = sections
 	}
 	return d.failure
 }
@@ -128,20 +130,33 @@ func (w *work) memory(t *tensor) device.Buffer {
 // mostLaunches bounds a graph, since finding its dependencies takes quadratic memory.
 const mostLaunches = 1 << 13
 
+func (w *work) recordEach(lists [][]*group, in *iteration) (all []sequence, err error) {
+	all = make([]sequence, len(lists))
+	for i := 0; i < len(lists) && err == nil; i++ {
+		all[i], err = w.record(lists[i], in)
+	}
+	return all, err
+}
+
 // record makes a graph of each stretch of launches that needs no decision of the host.
-func (w *work) record(groups []*group, in *iteration) (s sequence) {
+func (w *work) record(groups []*group, in *iteration) (s sequence, _ error) {
 	d := w.device
-	for rest := unrolled(groups, in); len(rest) > 0 && d.failure == nil; {
+	for rest := unrolled(groups, in); len(rest) > 0; {
 		stretch := rest[:min(len(rest), mostLaunches)]
 		if n := slices.IndexFunc(stretch, func(g instance) bool { return g.control() != nil }); n == 0 {
-			s, rest = append(s, w.direct(rest[0])), rest[1:]
+			c := rest[0].control()
+			bodies, err := w.recordEach(c.bodies, rest[0].in)
+			if err != nil {
+				return nil, err
+			}
+			s, rest = append(s, w.direct(c, bodies)), rest[1:]
 			continue
 		} else if n > 0 {
 			stretch = stretch[:n]
 		}
 		graph, err := d.card.Record(w.launches(stretch))
-		if d.check(err) != nil {
-			break
+		if err != nil {
+			return nil, d.refusal(err)
 		}
 		most := longestTime(stretch)
 		w.graphs, rest = append(w.graphs, graph), rest[len(stretch):]
@@ -150,7 +165,7 @@ func (w *work) record(groups []*group, in *iteration) (s sequence) {
 			return nil
 		})
 	}
-	return s
+	return s, nil
 }
 
 // longestTime returns a time that even the slowest card does not need for the products in some groups.
@@ -211,12 +226,7 @@ func (w *work) launches(groups []instance) (launches []card.Launch) {
 }
 
 // direct returns the function with which the host runs a control.
-func (w *work) direct(g instance) func(context.Context) error {
-	c := g.control()
-	bodies := make([]sequence, len(c.bodies))
-	for i, groups := range c.bodies {
-		bodies[i] = w.record(groups, g.in)
-	}
+func (w *work) direct(c *control, bodies []sequence) func(context.Context) error {
 	if c.op.Code == program.While {
 		return func(ctx context.Context) error { return w.while(ctx, c, bodies[0], bodies[1]) }
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/internal/compute/fmath"
+	"github.com/dlnode/dlnode/internal/compute/ptx"
 )
 
 // The first slots of a thread's registers. Constants and the other registers follow the parameters.
@@ -45,6 +46,9 @@ func invalid(format string, args ...any) fault { return fault{fmt.Errorf(format,
 func parseKernel(text string) *kernel {
 	params, body, _ := strings.Cut(text, ")\n")
 	k := &kernel{params: strings.Count(params, ".param")}
+	if k.params > ptx.MostParams {
+		panic(invalid("%d parameters", k.params))
+	}
 	k.initial = make([]uint64, firstParam+k.params)
 	k.initial[trueSlot] = 1
 	p := parser{k, map[string]int{"%tid.x": threadSlot, "%ctaid.x": blockSlot}, map[string]int{}}

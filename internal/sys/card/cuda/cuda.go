@@ -49,9 +49,10 @@ func (d *Device) Info() card.Info { return d.info }
 
 // Spare implements card.Device.
 func (d *Device) Spare() (int64, error) {
+	const kept = 256 << 20 // for the driver's kernels and graphs, and since it rounds allocations up
 	var free, total int64
 	err := d.call("cuMemGetInfo_v2", uintptr(unsafe.Pointer(&free)), uintptr(unsafe.Pointer(&total)))
-	return free, err
+	return max(0, free-kept), err
 }
 
 // Allocate implements card.Device.
@@ -66,9 +67,11 @@ func (d *Device) Free(address card.Address) error {
 	return cmp.Or(d.synchronize(), d.call("cuMemFree_v2", uintptr(address)))
 }
 
-// Pin lets the card copy from and to some memory directly. The memory must lie outside of Go's heap, and stay mapped.
-func (d *Device) Pin(memory []byte) error {
-	return d.call("cuMemHostRegister_v2", uintptr(unsafe.Pointer(&memory[0])), uintptr(len(memory)), 0)
+// Pin lets the card copy from and to some memory directly, if the system allows that: see card.Info.IsPinned. The
+// memory must lie outside of Go's heap, and stay mapped.
+func (d *Device) Pin(memory []byte) {
+	err := d.call("cuMemHostRegister_v2", uintptr(unsafe.Pointer(&memory[0])), uintptr(len(memory)), 0)
+	d.info.IsPinned = err == nil
 }
 
 // Load implements card.Device. The driver keeps what it compiles in its cache, which CUDA_CACHE_PATH may move.

@@ -34,6 +34,23 @@ type line struct {
 	replies  *gob.Decoder
 }
 
+// A lenient connection looks once more for an answer after its deadline. That also passes while dlnode is suspended, as
+// by Ctrl-Z or by a scheduler, and the child may have been suspended too.
+type lenient struct{ net.Conn }
+
+const grace = 2 * time.Second
+
+func (c lenient) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return n, err
+	}
+	if err := c.SetReadDeadline(time.Now().Add(grace)); err != nil {
+		return 0, err
+	}
+	return c.Conn.Read(p)
+}
+
 func inMemory(name string) (*os.File, error) {
 	descriptor, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	if err != nil {
@@ -51,7 +68,7 @@ func start(lines int) (_ *child, err error) {
 	c := &child{process: exec.Command(fmt.Sprint("/proc/self/fd/", programFile)), exited: make(chan struct{})}
 	c.process.Args[0], c.process.ExtraFiles = programName, []*os.File{program}
 	c.process.Stdout, c.process.Stderr = &c.output, &c.output
-	// Ctrl-C must not reach the child, since dlnode then saves the state that is on the card.
+	// Ctrl-C must not reach the child before it ignores signals.
 	c.process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	defer func() {
 		for _, inherited := range c.process.ExtraFiles {
@@ -100,7 +117,7 @@ func (c *child) addLine() error {
 	c.process.ExtraFiles = append(c.process.ExtraFiles, os.NewFile(uintptr(pair[1]), "dlnode"))
 	socket, err := net.FileConn(own)
 	if err == nil {
-		c.lines = append(c.lines, &line{socket, gob.NewEncoder(socket), gob.NewDecoder(socket)})
+		c.lines = append(c.lines, &line{socket, gob.NewEncoder(socket), gob.NewDecoder(lenient{socket})})
 	}
 	return errors.Join(err, own.Close())
 }

@@ -251,3 +251,29 @@ func TestAChildEndsWithItsParentEvenIfItHangs(t *testing.T) {
 		t.Errorf("the child outlives its parent (%v)", err)
 	}
 }
+
+func TestTheChildSurvivesTheSignalsThatStopAJob(t *testing.T) {
+	t.Parallel()
+	c := openCard(t, 0)
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1} {
+		if err := c.process.Process.Signal(signal); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 100 { // a handler that ends the process runs on another thread than the calls
+		if _, err := c.Spare(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAnAnswerCountsAlthoughItsDeadlineHasPassedInASuspension(t *testing.T) {
+	t.Parallel()
+	l := openCard(t, 0).lines[0]
+	if err := errors.Join(l.requests.Encode(request{Method: spare}), l.socket.SetDeadline(time.Now())); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.replies.Decode(new(reply)); err != nil {
+		t.Error(err)
+	}
+}
