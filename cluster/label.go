@@ -10,7 +10,7 @@ import (
 
 // Protocol is the version of the protocol between nodes. It increases with every change of what nodes send each other.
 // Nodes with different versions reject each other.
-const Protocol = 6
+const Protocol = 7
 
 // labelPrefix keeps other users of memberlist on the same port out.
 const labelPrefix = "dlnode/"

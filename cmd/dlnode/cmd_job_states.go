@@ -23,9 +23,10 @@ type jobStatesCommand struct {
 	checkpoints string // of the run, with its feed
 	device      devices.Choice
 
-	task *step.Task
-	out  outbox.Offers
-	run  *step.Solo // nil until the first request
+	task  *step.Task
+	out   outbox.Offers
+	run   *step.Solo   // nil until the first request
+	first stateRequest // with which it has started
 }
 
 // A stateRequest asks for the state after a step. The answer has the key "dir" with a checkpoint.
@@ -85,6 +86,12 @@ func (cmd *jobStatesCommand) serve(ctx context.Context, jobFile, output string) 
 			return err
 		}
 		answer, err := cmd.answer(ctx, request)
+		if devices.HasFailed(err) && cmd.device == devices.Auto { // the card that has ended the training may be this one
+			cmd.Remark(fmt.Sprintf("recomputing on the CPU, since %v", err))
+			cmd.task, request.From, request.History = prepared.Task, cmd.first.From, cmd.first.History
+			cmd.endRun()
+			answer, err = cmd.answer(ctx, request)
+		}
 		if err != nil {
 			return fmt.Errorf("recomputing the state after step %d: %w", request.Step, err)
 		}
@@ -112,6 +119,7 @@ func (cmd *jobStatesCommand) answer(ctx context.Context, request stateRequest) (
 
 func (cmd *jobStatesCommand) startRun(request stateRequest) (err error) {
 	cmd.endRun()
+	cmd.first = request
 	var from *checkpoint.Snapshot
 	if request.From != "" {
 		if from, err = cmd.out.Store.Load(request.From); err != nil {

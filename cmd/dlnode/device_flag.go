@@ -65,7 +65,7 @@ func (m *Main) onDevice(ctx context.Context, c devices.Choice, t *step.Task) (_ 
 		m.Remark(devices.Fallback(err))
 		return t, end, nil
 	case err != nil:
-		return nil, end, devices.Unusable(err)
+		return nil, end, c.Unusable(err)
 	}
 	if t, err = step.WithDevice(t, d); err != nil {
 		return nil, end, errors.Join(err, d.Close())

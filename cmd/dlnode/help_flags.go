@@ -24,6 +24,7 @@ var usualFlags = map[string]string{
 	"eval":            "split on against json threads",
 	"predict":         "output csv json keep top-k threshold threads",
 	"generate":        "chat prompt json threads",
+	"audit":           "sample seed from-start checkpoint device json threads",
 	"bench allreduce": "nodes workers sizes all-reduce json threads",
 }
 

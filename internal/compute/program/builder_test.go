@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program/plain"
 )
 
-func run(t *testing.T, f *program.Function, inputs ...program.Tensor) []program.Tensor {
+func outputsOf(t *testing.T, f *program.Function, inputs ...program.Tensor) []program.Tensor {
 	t.Helper()
 	if err := f.Check(); err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func TestABuilderComputesWhatItIsTold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := run(t, f, program.TensorFrom(program.Float32.Of(3), 100, 10, 0.5))[0].Float64s()
+	got := outputsOf(t, f, program.TensorFrom(program.Float32.Of(3), 100, 10, 0.5))[0].Float64s()
 	if want := []float64{145, 255}; !slices.Equal(got, want) {
 		t.Errorf("the output is %v, want %v", got, want)
 	}

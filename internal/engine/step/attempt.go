@@ -79,11 +79,17 @@ type Dispute struct {
 	Virtual    bool `json:",omitempty"` // a whole virtual worker is disputed, and Microbatch is its index
 	Claims     []claim
 
+	// IsOnCPUs says that the ranks have no majority. Each now computes on its CPU, so a faulty device contradicts that.
+	IsOnCPUs bool `json:",omitempty"`
+
 	exchanged *exchangeRecord // of that attempt: see exchange_checks.go
 }
 
 // aboutVirtualWorker reports whether the ranks recompute a whole virtual worker. d may be nil.
 func (d *Dispute) aboutVirtualWorker() bool { return d != nil && d.Virtual }
+
+// isOnCPUs returns IsOnCPUs. d may be nil.
+func (d *Dispute) isOnCPUs() bool { return d != nil && d.IsOnCPUs }
 
 // claim is the digest of a microbatch that a rank has reported.
 type claim struct {
@@ -280,7 +286,8 @@ func (a *Attempt) worstOverflow(t *Task, hs []header) *Dispute {
 		excess := a.excess(&hs[rank])
 		worse := worst == nil || excess > most || excess == most && c.Microbatch < worst.Microbatch
 		if reported && len(hs) > 1 && worse {
-			worst, most = &Dispute{a.Kind, c.Microbatch, t.scheme.hasVirtualWorkers(a), []claim{c}, a.exchanged}, excess
+			worst = &Dispute{Kind: a.Kind, Microbatch: c.Microbatch, Claims: []claim{c}, exchanged: a.exchanged}
+			worst.Virtual, most = t.scheme.hasVirtualWorkers(a), excess
 		}
 	}
 	return worst

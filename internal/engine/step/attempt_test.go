@@ -10,7 +10,7 @@ func TestTheWireFormatOfAnAttempt(t *testing.T) {
 	a := Attempt{
 		Transition: 1, Retries: 2, Kind: Update, Step: 3, GradExps: []int16{4}, ScalarExps: []int16{5}, NonfiniteRetries: 6, FaultRetries: 7,
 		Overflow:   &Overflow{[]int16{8}, []int16{9}, []int16{10}, []int16{11}},
-		Dispute:    &Dispute{Evaluate, 12, false, []claim{{13, 14, 15}}, nil},
+		Dispute:    &Dispute{Evaluate, 12, false, []claim{{13, 14, 15}}, false, nil},
 		SpotChecks: []int{16},
 	}
 	for _, tt := range []struct {

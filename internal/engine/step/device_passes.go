@@ -1,6 +1,7 @@
 package step
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -38,6 +39,9 @@ func (p *devicePasses) compute(e *Engine, c *computation, t threads) (exchange [
 		if exchange, err = p.computeShare(e, c, t.ParallelFor); exchange != nil || err != nil {
 			return exchange, err
 		}
+	}
+	if a.Dispute.isOnCPUs() && a.Dispute.record() == nil { // also one that the device has computed in its share
+		c.checks = a.SpotChecks
 	}
 	for _, mb := range c.checks {
 		if err := e.workers[0].spotCheck(c.ctx, a, mb, nil); err != nil {
@@ -220,8 +224,12 @@ func (p *devicePasses) deliver(w *worker, row int, ready func(lo int, g []float3
 }
 
 // run computes the microbatch of a spot check, after the share.
-func (p *devicePasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g []float32)) error {
+func (p *devicePasses) run(w *worker, params []float32, bands bool, ready func(lo int, g []float32)) error {
 	a, step, own := w.attempt, p.stepOf(w), &p.byWorker[w.index]
+	if state := a.program.start.State; a.Dispute.isOnCPUs() {
+		p.resident.Fetch(state)
+		return cmp.Or(p.resident.Lost(state), p.programPasses.run(w, params, bands, ready))
+	}
 	record := a.recordFor(w.checking)
 	w.lockstep.begin(record, step.Exchanges)
 	share := traced.Share{Start: a.program.start, Units: []traced.Unit{{Step: step, Index: w.current.loaded.index}}}
@@ -246,6 +254,7 @@ func (p *devicePasses) run(w *worker, _ []float32, _ bool, ready func(lo int, g 
 
 func (p *devicePasses) collect(_ context.Context, _ *worker, a *Attempt, c *Contribution) error {
 	c.trailers, c.carried, c.Compiling = p.allTrailers(), p.carried, p.compiling
+	c.canUseCPU = !a.Dispute.isOnCPUs()
 	if a.isKept {
 		c.fetch = func(dense []float32) ([]float32, error) { return p.resident.ReadOutcome(a.program.step, dense) }
 	}

@@ -48,6 +48,7 @@ type Contribution struct {
 	trailers  []byte    // of a program: see appendTrailer
 	carried   []float32 // as in Gradient
 	fetch     fetcher   // likewise
+	canUseCPU bool      // see flagCanUseCPU
 }
 
 // Input is the time spent loading samples. It is for display only.

@@ -46,6 +46,7 @@ const (
 	flagOverflow              // CheckedAt[0] is the rank's microbatch with the largest overflow
 	FlagBaseKnown             // see Verdict.BaseKnown
 	FlagCompiled              // see Verdict.Compiled
+	flagCanUseCPU             // the rank has computed on another processor than its CPU: see Dispute.IsOnCPUs
 )
 
 var kindCodes = map[Kind]byte{Update: 1, Evaluate: 2, Restore: 3, Finish: 4, Farewell: 5, Pause: 7}
@@ -58,6 +59,9 @@ func EncodeHeader(t *Task, a *Attempt, c Contribution, w Checksums, flags byte, 
 		Count: c.Count, IDSum: c.IDSum, Watch: w.Watch, Audit: w.Audit,
 		Nanos: nanos, Threads: uint64(c.Threads), AuditNanos: auditNanos,
 		DataWait: uint64(c.DataWait), Uncached: uint64(c.Uncached),
+	}
+	if c.canUseCPU {
+		h.Flags |= flagCanUseCPU
 	}
 	if a.Kind == Update {
 		h.GradSeen, h.GradSum = c.Grad.Seen(), c.Grad.Ints()+c.Rows.ints()

@@ -325,6 +325,9 @@ func (j *judge) blameOddClaims(what string, earlier, now []claim) {
 		blame(consistent[i], "computed %s with a different result (%016x) than %d other nodes", what, consistent[i].Digest, len(consistent)-len(odd))
 	}
 	switch {
+	case !known && slices.ContainsFunc(j.headers, func(h header) bool { return h.Flags&flagCanUseCPU != 0 }):
+		vd.Faults = nil
+		j.retryOnCPUs()
 	case !known:
 		vd.Faults = nil
 		vd.Fatal = fmt.Errorf("%s computed %s with different results, several times, and no majority shows which node is faulty", strings.Join(v.IDs(), " and "), what)
@@ -333,6 +336,17 @@ func (j *judge) blameOddClaims(what string, earlier, now []claim) {
 		vd.Rollback = true
 		j.task.Backbone.Forget()
 	}
+}
+
+// retryOnCPUs repeats a dispute that has no majority, with all digests so far as its claims.
+func (j *judge) retryOnCPUs() {
+	d := *j.attempt.Dispute
+	d.IsOnCPUs, d.Claims = true, slices.Clone(d.Claims)
+	for rank := range j.headers {
+		d.Claims = append(d.Claims, j.headers[rank].claims(rank)...)
+	}
+	j.verdict.Retry = j.attempt.again()
+	j.verdict.Retry.Dispute = &d
 }
 
 // checkExponents decides whether the sums are exact, must be retried with larger exponents, or

@@ -22,7 +22,7 @@ import (
 //
 // If two digests of one microbatch differ, the attempt is retried, and all ranks report their
 // digest of it (Attempt.Dispute). A rank is at fault if the majority contradicts it, or if its
-// two digests differ.
+// two digests differ. If there is no majority, ranks with a device compute it once more, on their CPUs.
 //
 // Overflows and non-finite results are checked in the same way: the rank reports its microbatch with the largest overflow, and all ranks
 // compute that one in the retry. So one faulty rank can't raise exponents, cause an update to be skipped, or end the run.

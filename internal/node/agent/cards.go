@@ -96,7 +96,7 @@ func (a *agent) openCard(ctx context.Context) error {
 			a.sayOfCards(slog.LevelWarn, devices.Fallback(err))
 		default:
 			c.demote(all[0], false)
-			return devices.Unusable(err)
+			return a.cfg.Device.Unusable(err)
 		}
 		c.demote(all[0], false)
 	}

@@ -46,7 +46,7 @@ func find(c Choice, share Share, j *job.Job, list func() ([]card.Info, error)) (
 	case c == Auto:
 		return Found{Notes: []string{Fallback(err)}}, nil
 	}
-	return Found{}, &run.ConfigError{Err: Unusable(err)}
+	return Found{}, &run.ConfigError{Err: c.Unusable(err)}
 }
 
 // choose returns at least one card, or an error.
@@ -79,14 +79,23 @@ func choose(c Choice, all []card.Info) (found Found, err error) {
 
 func tenths(n int) float64 { return float64(n) / 10 }
 
-// Unusable adds the name of this machine to the reason why it cannot train on a card.
-func Unusable(cause error) error {
+// Unusable adds the name of this machine to the reason why it cannot train on the chosen cards.
+func (c Choice) Unusable(cause error) error {
 	name, _ := os.Hostname() // the cause matters more
-	return fmt.Errorf("%s has no usable GPU: %w", cmp.Or(name, "this machine"), cause)
+	name = cmp.Or(name, "this machine")
+	if _, isOne := c.number(); isOne { // other cards may work
+		return fmt.Errorf("%s cannot use %s: %w", name, c, cause)
+	}
+	if c == CUDA {
+		return fmt.Errorf("%s has no usable GPU: %w. With the device auto, it would train on its CPU", name, cause)
+	}
+	return fmt.Errorf("%s has no usable GPU: %w", name, cause)
 }
 
 // Fallback returns the note of a node that trains on the CPU with Auto.
-func Fallback(cause error) string { return "training on the CPU, since " + Unusable(cause).Error() }
+func Fallback(cause error) string {
+	return "training on the CPU, since " + Auto.Unusable(cause).Error()
+}
 
 // mostThreads is enough for a node with a card, whose threads only read samples and add the sums of other nodes.
 const mostThreads = 4

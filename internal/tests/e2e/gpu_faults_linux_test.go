@@ -32,6 +32,17 @@ func TestAGPUWithAWrongBitIsNamedAndExpelled(t *testing.T) {
 	}
 }
 
+func TestTheCPUsDecideBetweenTwoGPUs(t *testing.T) {
+	needEmulator(t)
+	f := newRun(t, faultyJob(t))
+	nodes := f.launchEach(onCard(), onCards("cuda:1", "ok,"+late("wrong")))
+	if text := nodes[1].event("expelled").Text; !strings.Contains(text, "cuda:1 (") {
+		t.Errorf("the node says %q", text)
+	}
+	nodes[1].kill()
+	f.finish()
+}
+
 func TestAGPUThatFailsEndsOnlyItsNode(t *testing.T) {
 	needEmulator(t)
 	for fault, cause := range map[string]string{"gone": "fallen off the bus", "hang": "it hangs"} {

@@ -81,7 +81,7 @@ func (d *Device) Reserve(bytes int64, plans ...device.Plan) error {
 		return d.failure
 	}
 	const text = "the job needs %d MiB of its memory, but %d MiB of its %d MiB are available; " +
-		"use smaller batches or more GPUs, or end other programs on it"
+		"use smaller batches, more GPUs or the CPU, or end other programs on it"
 	needed, available := d.used.Load()+bytes, d.used.Load()+spare
 	err = fmt.Errorf(text, (needed+1<<20-1)>>20, available>>20, d.info.Bytes>>20)
 	return &device.Failure{Device: d.Name(), Err: err, IsPermanent: needed > d.info.Bytes}
