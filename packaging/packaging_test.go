@@ -103,7 +103,8 @@ func tryDeb(t *testing.T, src *source, path string) {
 	}
 }
 
-// tryWheel installs a wheel, a checkout or a URL into a new virtual environment, with the dependencies from pip's index.
+// tryWheel installs a wheel, a checkout or a URL into a new virtual environment.
+// The dependencies come from pip's index.
 func tryWheel(t *testing.T, src *source, what ...string) {
 	env := t.TempDir()
 	if out, err := exec.Command("python3", "-m", "venv", env).CombinedOutput(); err != nil {
@@ -121,8 +122,8 @@ func tryWheel(t *testing.T, src *source, what ...string) {
 	tryTraining(t, src, env)
 }
 
-// tryTraining trains with the package in a virtual environment, outside the checkout, on the CPU and on an emulated GPU.
-// PyTorch takes minutes to install, so it comes from the environment of make torch.
+// tryTraining trains with the package in a virtual environment, outside the checkout, on the CPU and on an emulated
+// GPU. PyTorch takes minutes to install, so it comes from the environment of make torch.
 func tryTraining(t *testing.T, src *source, env string) {
 	libraries := func(env string) string {
 		const ask = "import sysconfig; print(sysconfig.get_path('purelib'))"

@@ -83,8 +83,11 @@ func (s *source) build(platform, tmp string) (program, error) {
 		name += ".exe"
 	}
 	p := program{os: system, arch: arch, path: filepath.Join(tmp, system+"-"+arch, name)}
-	env := []string{"GOOS=", "GOARCH=", "GOAMD64=v1", "GOARM64=v8.0", "CGO_ENABLED=0", "GOFLAGS=", "GOEXPERIMENT=", "GOFIPS140=off"}
-	flags := []string{"-trimpath", "-buildvcs=false", "-tags=grpcnotrace", "-gcflags=all=-dwarf=false"} // -w would discard it
+	env := []string{
+		"GOOS=", "GOARCH=", "GOAMD64=v1", "GOARM64=v8.0", "CGO_ENABLED=0", "GOFLAGS=", "GOEXPERIMENT=", "GOFIPS140=off",
+	}
+	// The linker's -w would discard the debug information.
+	flags := []string{"-trimpath", "-buildvcs=false", "-tags=grpcnotrace", "-gcflags=all=-dwarf=false"}
 	builder := []string{"./cmd/internal/build", "-platform", platform, "-o", p.path, "--"}
 	link := []string{"-ldflags=-s -w -X main.version=" + s.version}
 	_, err := s.output(env, "go", slices.Concat([]string{"run"}, flags, builder, flags, link)...)

@@ -121,6 +121,7 @@ func printGPUMemory(m *Main, t *step.Task) error {
 		return err
 	}
 	const text = "with a GPU: %s on the GPU; on its host %s alone, up to %s in a cluster; excludes NVIDIA's driver\n"
-	m.stdout.printf(text, byteCount(onCard), byteCount(onHost.Resident(1, 1)), byteCount(onHost.Resident(1, step.ManyNodes)))
+	alone, inCluster := onHost.Resident(1, 1), onHost.Resident(1, step.ManyNodes)
+	m.stdout.printf(text, byteCount(onCard), byteCount(alone), byteCount(inCluster))
 	return nil
 }

@@ -86,7 +86,8 @@ func (cmd *jobStatesCommand) serve(ctx context.Context, jobFile, output string) 
 			return err
 		}
 		answer, err := cmd.answer(ctx, request)
-		if devices.HasFailed(err) && cmd.device == devices.Auto { // the card that has ended the training may be this one
+		// The card that has failed in the training may be this one.
+		if devices.HasFailed(err) && cmd.device == devices.Auto {
 			cmd.Remark(fmt.Sprintf("recomputing on the CPU, since %v", err))
 			cmd.task, request.From, request.History = prepared.Task, cmd.first.From, cmd.first.History
 			cmd.endRun()

@@ -308,7 +308,8 @@ func (cmd *launchCommand) fleetConfig(j *job.Job, path string, d *ui.Display) (f
 	return fleet.Config{
 		HTTP: http, Ready: printPage(d, cmd.credentials("")),
 		Program: program, Env: cmd.env, Job: path, JobName: j.Name, Dir: rundir.Dir(cmd.dir),
-		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "", Args: args, ArgsOf: cmd.nodeArgs, Display: d,
+		Nodes: cmd.nodes, Threads: cmd.nodeThreads(), Pin: cmd.pin && cmd.getenv("GOMAXPROCS") == "",
+		Args: args, ArgsOf: cmd.nodeArgs, Display: d,
 		Policy: supervise.Policy{
 			MaxRestarts: cmd.maxRestarts, LeaveGrace: cmd.leaveGrace, Permanent: []int{codeUsage, codeData, codeForeign, codeFatal, codeExpelled},
 		},

@@ -119,7 +119,8 @@ func (f *nodeFlags) add(c *cobra.Command) {
 	addAllReduceFlag(c, &f.node.AllReduce)
 	fl.StringVar(&f.node.Dir, "dir", "", "run `directory` of this node (default runs/JOB/NAME, or runs/JOB with --shared)")
 	fl.Var((*checkpointPlace)(&f.node.Checkpoints), "checkpoints", "`directory` for checkpoints, which several nodes may share (default the job's checkpoint.dir, in the run directory), or "+bucketUsage+"; repeat the flag to set both")
-	fl.IntVar(&f.node.Threads, "threads", 0, "`number` of compute threads (default the number of physical cores, and up to 4 with a GPU)")
+	fl.IntVar(&f.node.Threads, "threads", 0,
+		"`number` of compute threads (default the number of physical cores, and up to 4 with a GPU)")
 	addDeviceFlag(fl, &f.node.Device, deviceUsage)
 	fl.IntVar(&f.node.MinNodes, "min-nodes", 0, minNodesUsage)
 	fl.IntVar(&f.node.Expect, "expect", 0, "`number` of nodes to wait for before the first step")

@@ -50,7 +50,9 @@ func addDeviceShareFlag(fl *pflag.FlagSet, to *devices.Share) {
 }
 
 // onDevice returns a task whose steps this process computes on the first card of a choice, until end is called.
-func (m *Main) onDevice(ctx context.Context, c devices.Choice, t *step.Task) (_ *step.Task, end func() error, err error) {
+func (m *Main) onDevice(
+	ctx context.Context, c devices.Choice, t *step.Task,
+) (_ *step.Task, end func() error, err error) {
 	end = func() error { return nil }
 	found, err := devices.Find(c, devices.Share{}, t.Job)
 	for _, note := range found.Notes {

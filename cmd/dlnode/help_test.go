@@ -66,7 +66,8 @@ func TestTheHelpNamesEveryReleasedFlag(t *testing.T) {
 		for line := range strings.Lines(released) {
 			rest, ok := strings.CutPrefix(line, c.CommandPath()+" --")
 			name, _, _ := strings.Cut(rest, " ")
-			if !ok || name == "inputs" || name == "search-origin" || name == "device-share" { // only dlnode itself passes these
+			// Only dlnode itself passes these.
+			if !ok || name == "inputs" || name == "search-origin" || name == "device-share" {
 				continue
 			}
 			if !regexp.MustCompile(`\n +(-\w, )?--` + name + ` `).MatchString(help) {

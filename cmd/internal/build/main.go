@@ -1,5 +1,5 @@
-// Command build compiles dlnode with the program dlnode-card inside, so that one static file can use GPUs. Run it in the
-// root of the source. It passes all that follows "--" to each "go build":
+// Command build compiles dlnode with the program dlnode-card inside, so that one static file can use GPUs. Run it in
+// the root of the source. It passes all that follows "--" to each "go build":
 //
 //	go run ./cmd/internal/build -platform linux/arm64 -o bin/dlnode -- -trimpath
 //

@@ -98,7 +98,8 @@ func (f *Finder) compile(ctx context.Context, own *Build, checkout string, p Pla
 	command := f.command(p, partial)
 	cmd := exec.CommandContext(ctx, command.Words()[0], command.Words()[1:]...)
 	cmd.Dir = checkout
-	anyHost := []string{"CGO_ENABLED=0", "GOAMD64=v1", "GOARM64=v8.0"}            // whatever the user has set for this computer
+	// These replace whatever the user has set for this computer.
+	anyHost := []string{"CGO_ENABLED=0", "GOAMD64=v1", "GOARM64=v8.0"}
 	cmd.Env = slices.Concat(cmd.Environ(), anyHost, []string{"GOOS=", "GOARCH="}) // the builder runs here
 	cmd.WaitDelay = time.Second                                                   // compilers may keep the output open
 	if text, err := cmd.CombinedOutput(); err != nil {

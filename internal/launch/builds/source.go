@@ -128,7 +128,8 @@ const inputsFormat = `{{define "files"}}{{range .}}{{println .}}{{end}}{{end}}` 
 	`{{template "files" .IgnoredGoFiles}}{{template "files" .IgnoredOtherFiles}}{{end}}`
 
 func listInputs(ctx context.Context, checkout string) (inputs, error) {
-	list := exec.CommandContext(ctx, "go", "list", "-buildvcs=false", "-deps", "-f", inputsFormat, mainPackage, childPackage)
+	list := exec.CommandContext(ctx,
+		"go", "list", "-buildvcs=false", "-deps", "-f", inputsFormat, mainPackage, childPackage)
 	list.Dir, list.Env = checkout, append(list.Environ(), "GOOS=linux") // no other system has the child
 	var complaint strings.Builder
 	list.Stderr = &complaint

@@ -122,10 +122,11 @@ func (k overlay) kustomization() ([]byte, error) {
 	if k.GPUs > 0 {
 		limits["nvidia.com/gpu"] = strconv.Itoa(k.GPUs)
 	}
+	requests := object{"cpu": strconv.Itoa(k.CPUs), "memory": memory}
 	add("StatefulSet", []object{
 		set("/spec/replicas", k.Pods),
 		set(container+"/image", k.Image),
-		set(container+"/resources", object{"requests": object{"cpu": strconv.Itoa(k.CPUs), "memory": memory}, "limits": limits}),
+		set(container+"/resources", object{"requests": requests, "limits": limits}),
 		set("/spec/volumeClaimTemplates/0", claim),
 	})
 	if k.BucketSecret != "" {

@@ -118,7 +118,8 @@ func TestPodsAskForGPUsAndSeveralOpenAllPorts(t *testing.T) {
 		text, err := overlay{Kubernetes: Kubernetes{GPUs: gpus}, plan: plan{source: smallSource{}}}.kustomization()
 		got := strings.ReplaceAll(string(text), `\`, "")
 		asks := strings.Contains(got, fmt.Sprintf(`"nvidia.com/gpu":"%d"`, gpus))
-		if opens := strings.Contains(got, "/spec/ingress/0/ports"); err != nil || asks != (gpus > 0) || opens != (gpus > 1) {
+		opens := strings.Contains(got, "/spec/ingress/0/ports")
+		if err != nil || asks != (gpus > 0) || opens != (gpus > 1) {
 			t.Errorf("%d GPUs: got %s: %v", gpus, got, err)
 		}
 	}

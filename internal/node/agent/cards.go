@@ -151,7 +151,8 @@ func (a *agent) sayOfCards(level slog.Level, text string) {
 	if level >= slog.LevelWarn {
 		text = "warning: " + text
 	}
-	a.report.parent.send(report.Line{Event: &report.Event{Time: time.Now(), Kind: string(report.EventDevice), Text: text}})
+	event := &report.Event{Time: time.Now(), Kind: string(report.EventDevice), Text: text}
+	a.report.parent.send(report.Line{Event: event})
 }
 
 // survivesCard reports whether the node restarts after an error, because its card has failed and others are left.

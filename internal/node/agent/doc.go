@@ -29,7 +29,8 @@
 // The server listens before gossip announces its address. On shutdown the node leaves gossip first, so the others don't have to wait for a
 // timeout. Run may then restart it with a new incarnation (adopt.go).
 //
-// config.go declares the settings and hooks of a node. cards.go opens its GPU, and siblings.go runs a node for each further one.
+// config.go declares the settings and hooks of a node.
+// cards.go opens its GPU, and siblings.go runs a node for each further one.
 //
 // Other files: payloads.go serves what other nodes copy, peerdata.go reads the dataset from other nodes, saver.go writes checkpoints,
 // reporter.go writes log and journal, epochs.go calls Config.Epoch, status.go computes the status and the progress, health.go answers health

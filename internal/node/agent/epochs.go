@@ -30,7 +30,10 @@ func (a *agent) watchEpochs() func(step.EpochState) {
 	if a.cfg.Epoch == nil {
 		return nil
 	}
-	w := &epochWatcher{background: newBackground(), task: a.hostTask, watch: a.cfg.Epoch, log: a.log, parallel: a.pool.ParallelFor, free: make(chan *step.EpochMemory, maxEpochCopies)}
+	w := &epochWatcher{
+		background: newBackground(), task: a.hostTask, watch: a.cfg.Epoch, log: a.log,
+		parallel: a.pool.ParallelFor, free: make(chan *step.EpochMemory, maxEpochCopies),
+	}
 	a.epochs = w
 	return func(e step.EpochState) { w.ended(e, a.host.Node().State().History) }
 }

@@ -66,7 +66,8 @@ func choose(c Choice, all []card.Info) (found Found, err error) {
 			continue
 		}
 		const text = "%v has compute capability %.1f, below %.1f"
-		found.Notes = append(found.Notes, fmt.Sprintf(text, info, tenths(info.Capability), tenths(card.LeastCapability)))
+		note := fmt.Sprintf(text, info, tenths(info.Capability), tenths(card.LeastCapability))
+		found.Notes = append(found.Notes, note)
 	}
 	if found.Cards == nil {
 		return found, fmt.Errorf("%s; use a card of the Ampere generation or a later one", found.Notes[0])

@@ -22,7 +22,8 @@ func (c Card) Open(ctx context.Context, say func(text string)) (device.Device, e
 		return nil, fmt.Errorf(text, c.Name, err)
 	}
 	compiling := &compilation{card: c.Name, say: say}
-	d := gpu.New(opened, gpu.Options{Progress: func(compiled, all int) { compiling.advance(time.Now(), compiled, all) }})
+	progress := func(compiled, all int) { compiling.advance(time.Now(), compiled, all) }
+	d := gpu.New(opened, gpu.Options{Progress: progress})
 	if err := reference.Check(ctx, d); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}

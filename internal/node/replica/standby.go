@@ -280,7 +280,8 @@ func (n *Node) compareDigest(now time.Time, digest uint64) {
 	case digest != r.digests[0]:
 		n.standby.rehearsal = nil
 		n.exit(Exit{Err: &ExpelledError{Node: self, Evidence: fmt.Sprintf(
-			"%s computed %s twice, with different results (%016x, then %016x): it has a faulty processor or memory", self, what, r.digests[0], digest)}})
+			"%s computed %s twice, with different results (%016x, then %016x): it has a faulty processor or memory",
+			self, what, r.digests[0], digest)}})
 	case digest == r.head.Claim.Digest:
 		r.attempt.SpotChecks = nil
 		n.computeRehearsal(now)

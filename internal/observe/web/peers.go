@@ -12,9 +12,9 @@ import (
 	"github.com/dlnode/dlnode/train/report"
 )
 
-// peers holds what gossip doesn't carry about the other nodes: the URLs of their pages, their devices, and their step times by phase. Each
-// node is polled when it appears, so that its page can fail over to this one. While the page is open, the nodes are polled one at a time, which costs the
-// same in a cluster of any size.
+// peers holds what gossip doesn't carry about the other nodes: the URLs of their pages, their devices, and their
+// step times by phase. Each node is polled when it appears, so that its page can fail over to this one. While the page
+// is open, the nodes are polled one at a time, which costs the same in a cluster of any size.
 type peers struct {
 	ask  func(ctx context.Context, addr string) (*train.Status, error)
 	news notify.Signal // there may be a node to poll

@@ -22,7 +22,8 @@ func TestAGPUWithAWrongBitIsNamedAndExpelled(t *testing.T) {
 	needEmulator(t)
 	f := newRun(t, faultyJob(t))
 	nodes := f.launchEach(rig.Node{}, onCard(), onCards("cuda:1", "ok,"+late("wrong")))
-	if text := nodes[2].event("expelled").Text; !regexp.MustCompile(`node-3 was expelled: .*cuda:1 \(`).MatchString(text) {
+	text := nodes[2].event("expelled").Text
+	if !regexp.MustCompile(`node-3 was expelled: .*cuda:1 \(`).MatchString(text) {
 		t.Errorf("the node says %q", text)
 	}
 	nodes[2].kill()
@@ -97,7 +98,8 @@ func TestAMachineOutlastsOneOfItsGPUs(t *testing.T) {
 
 func TestAnExpelledNodeLeavesItsGPUToASibling(t *testing.T) {
 	needEmulator(t)
-	p := newFleet(t, tracedJob(t, "cnn/job", 1)).start("a", onCards("cuda", late("wrong")+",ok,ok", "--expect-for", "2m"))
+	f := newFleet(t, tracedJob(t, "cnn/job", 1))
+	p := f.start("a", onCards("cuda", late("wrong")+",ok,ok", "--expect-for", "2m"))
 	p.await("the sibling", func(o rig.Output) bool { return saidIn(o, "^a-cuda0: training") != nil })
 	p.saidOnce("^training on cuda:0", "^training on cuda:1", "^a-cuda0: training on cuda:0")
 	if text := p.event("expelled").Text; !strings.Contains(text, "cuda:0") {
@@ -112,8 +114,8 @@ func TestLaunchGivesEachGPUANodeAndRestartsIt(t *testing.T) {
 		"--device", "cuda")
 	out := output(t, cmd, emulated+"ok,"+late("gone"))
 	for _, want := range []string{
-		"2 nodes on this machine", "node-1: training on cuda:0", "node-2: training on cuda:1", "off the bus); restarting it",
-		f.want.Model,
+		"2 nodes on this machine", "node-1: training on cuda:0", "node-2: training on cuda:1",
+		"off the bus); restarting it", f.want.Model,
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("launch has not said %q:\n%s", want, out)
@@ -126,8 +128,8 @@ func TestTheTasksOfSlurmDivideTheGPUsOfAHost(t *testing.T) {
 	f := newRun(t, tracedJob(t, "cnn/job", 1))
 	cmd := exec.Command("sh", "-c", `exec "$0" "$@" 2>&1`,
 		program, "train", f.job.file, "--dir", filepath.Join(f.dir, "run"), "--device", "cuda", "--shared=false")
-	out := output(t, cmd, emulated+"ok,ok,ok", "SLURM_JOB_ID=1", "SLURM_STEP_NUM_TASKS=2", "SLURM_STEP_TASKS_PER_NODE=2",
-		"SLURM_LOCALID=1")
+	out := output(t, cmd, emulated+"ok,ok,ok",
+		"SLURM_JOB_ID=1", "SLURM_STEP_NUM_TASKS=2", "SLURM_STEP_TASKS_PER_NODE=2", "SLURM_LOCALID=1")
 	if strings.Count(out, "training on cuda:") != 1 || !strings.Contains(out, "training on cuda:1") {
 		t.Errorf("the second task has not taken only the second card:\n%s", out)
 	}

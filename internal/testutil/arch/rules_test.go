@@ -68,7 +68,8 @@ var layers = map[string]string{
 // brake is the one test helper in the product: only test builds can switch it on.
 const brake = "internal/testutil/brake"
 
-// backEnds lists the folders that know a kind of processor. The engine knows only package device; its tests may use these.
+// backEnds lists the folders that know a kind of processor.
+// The engine knows only package device; its tests may use these.
 var backEnds = []string{"internal/compute/device/gpu", "internal/compute/ptx", "internal/sys/card"}
 
 // middle lists the packages of the middle layer, which may not import each other, not even in tests.

@@ -49,6 +49,22 @@ def test_two_cards(where: dict[str, Any], monkeypatch: pytest.MonkeyPatch, capsy
     assert "cuda:1" in said or not where  # without --min-nodes, the first card may finish alone
 
 
+def test_a_call_outlasts_its_first_card(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    """The states that the loop reads are recomputed too, and that first tries the same card."""
+
+    def train(device: str) -> tuple[list[float], str]:
+        seed()
+        own, sums = trainer(), []
+        with Cluster(device=device) as cluster:
+            for _ in cluster.train(own.step, batches(10)):
+                sums.append(next(own.model.parameters()).sum().item())
+        return sums, cluster.model_sha256
+
+    monkeypatch.setenv("DLNODE_EMULATED_GPUS", "gone:60,ok")
+    assert train("cuda") == train("cpu")
+    assert "fallen off the bus" in capsys.readouterr().err
+
+
 def test_a_call_resumes_on_the_other_kind(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     def train(device: str, last: int = -1) -> tuple[list[float], str]:
         seed()
