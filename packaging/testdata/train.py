@@ -2,10 +2,9 @@
 
 import sys
 
+import dlnode.torch
 import torch
 from torch import nn
-
-import dlnode.torch
 
 
 def train(device: str) -> str:

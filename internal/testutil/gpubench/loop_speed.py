@@ -5,12 +5,11 @@ import sys
 import time
 from typing import Any
 
+import dlnode.torch
 import torch
 from networks import NETS
 from torch import Tensor
 from torch.nn import functional
-
-import dlnode.torch
 
 WARM, TIMED = 20, 60
 

@@ -13,13 +13,12 @@ from unittest import mock
 
 import numpy as np
 import torch
-from networks import NETS
-from torch import Tensor
-from torch.nn import functional
-
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._check import Check
 from dlnode.torch._trace._tracer import Experience, Tracer
+from networks import NETS
+from torch import Tensor
+from torch.nn import functional
 
 
 def described(array: Any) -> dict[str, Any]:
