@@ -252,13 +252,13 @@ func (p *devicePasses) run(w *worker, params []float32, bands bool, ready func(l
 	return p.deliver(w, 0, ready)
 }
 
-func (p *devicePasses) collect(_ context.Context, _ *worker, a *Attempt, c *Contribution) error {
+func (p *devicePasses) collect(_ context.Context, _ *worker, a *Attempt, c Contribution) (Contribution, error) {
 	c.trailers, c.carried, c.Compiling = p.allTrailers(), p.carried, p.compiling
 	c.canUseCPU = !a.Dispute.isOnCPUs()
 	if a.isKept {
 		c.fetch = func(dense []float32) ([]float32, error) { return p.resident.ReadOutcome(a.program.step, dense) }
 	}
-	return nil
+	return c, nil
 }
 
 func (p *devicePasses) release() int {

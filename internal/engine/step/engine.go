@@ -89,7 +89,8 @@ type Engine struct {
 	recomputedParts []uint64  // the checksum of each microbatch's parts, in a dispute with exchanges
 	partFault       PartFault // for tests
 
-	passes passes // of the trainer
+	passes   passes      // of the trainer
+	inCaller computation // of Compute, which thus allocates nothing
 
 	concurrent int                 // workers that can compute at the same time
 	quantized  nn.QuantizedWeights // that their workspaces share
@@ -381,8 +382,7 @@ func (e *Engine) collect(ctx context.Context, a *Attempt, parallel ParallelFor) 
 		c.IDSum += w.idSum
 		c.Scalars.Merge(w.scalars[a.Kind])
 	}
-	err := e.passes.collect(ctx, e.workers[0], a, &c)
-	return c, err
+	return e.passes.collect(ctx, e.workers[0], a, c)
 }
 
 func (e *Engine) input() Input {
@@ -412,8 +412,9 @@ func (e *Engine) firstOfNextStep(a *Attempt, i int) microbatch {
 // in Pool.Compute.
 func (e *Engine) Compute(ctx context.Context, a *Attempt, r shard.Range, params []float32, ready func(lo, hi int)) (Contribution, error) {
 	e.begin(a, r, ready)
-	c := &computation{ctx: ctx, attempt: a, params: params, checks: a.extraSpotChecks(e.task, r)}
-	return e.run(c, callerThread{e})
+	e.inCaller = computation{ctx: ctx, attempt: a, params: params, checks: a.extraSpotChecks(e.task, r)}
+	defer func() { e.inCaller = computation{} }() // it would keep the parameters alive
+	return e.run(&e.inCaller, callerThread{e})
 }
 
 // run computes a contribution that has begun.

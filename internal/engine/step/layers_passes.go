@@ -64,6 +64,8 @@ func (*layerPasses) hashResults(w *worker, h *sampleHash) {
 	}
 }
 
-func (*layerPasses) collect(context.Context, *worker, *Attempt, *Contribution) error { return nil }
+func (*layerPasses) collect(_ context.Context, _ *worker, _ *Attempt, c Contribution) (Contribution, error) {
+	return c, nil
+}
 
 func (*layerPasses) release() int { return 0 }

@@ -124,15 +124,15 @@ func (p *programPasses) hashResults(w *worker, h *sampleHash) {
 	h.sum = kernel.CRC32C(h.sum, p.byWorker[w.index].trailer)
 }
 
-func (p *programPasses) collect(ctx context.Context, w *worker, a *Attempt, c *Contribution) (err error) {
+func (p *programPasses) collect(ctx context.Context, w *worker, a *Attempt, c Contribution) (_ Contribution, err error) {
 	if !a.program.hasSamples() {
-		return nil
+		return c, nil
 	}
 	w.ctx, c.trailers = ctx, p.allTrailers()
 	if c.carried, err = a.program.shared[a.program.step].Carried(p.runner(w), a.exchanged.received); err != nil {
-		return programError(ctx, err)
+		return c, programError(ctx, err)
 	}
-	return nil
+	return c, nil
 }
 
 func (p *programPasses) allTrailers() (trailers []byte) {

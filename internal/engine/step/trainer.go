@@ -64,7 +64,7 @@ type passes interface {
 	// hashResults adds them to a checksum.
 	hashResults(w *worker, h *sampleHash)
 	// collect completes the Contribution of a rank, which may have had no work. It may compute on the worker.
-	collect(ctx context.Context, w *worker, a *Attempt, c *Contribution) error
+	collect(ctx context.Context, w *worker, a *Attempt, c Contribution) (Contribution, error)
 	// release drops the memory beyond the workers' own, and returns its bytes. No pass follows.
 	release() int
 }
