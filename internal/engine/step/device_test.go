@@ -53,7 +53,7 @@ func onEachDevice(t *testing.T, name string, tr testjobs.Traced, test func(*test
 	}
 }
 
-func TestEveryProgramJobEndsInTheRecordedBitsOnEachDevice(t *testing.T) {
+func TestEveryProgramJobKeepsItsBitsOnEachDevice(t *testing.T) {
 	t.Parallel()
 	recorded := readBits(t)
 	for _, p := range testjobs.Programs() {
