@@ -18,6 +18,7 @@ type bitFlip struct {
 	at        uint64 // version of its state at the flip
 	undecided bool   // a node has reported that no majority identifies the faulty node
 
+	inDevice     bool // in its state there, so a spot check may show it before a checksum does
 	gradient     bool // its gradients are wrong from then on
 	element, bit int  // of the gradient
 	single       bool // only one gradient is wrong, in a microbatch where that can be detected
@@ -166,7 +167,7 @@ func (f *bitFlip) explains(p *process, err error) bool {
 		f.undecided = true
 		return true
 	}
-	expelled := f.gradient && strings.Contains(text, "was expelled: "+f.node.id+" compute")
+	expelled := (f.gradient || f.inDevice) && strings.Contains(text, "was expelled: "+f.node.id+" compute")
 	differs := strings.Contains(text, "the state of "+f.node.id+" differs from")
 	wrongSums := f.what == "sums" && strings.Contains(text, "gradient checksum mismatch after all-reduce")
 	return p == f.node && (expelled || differs) || wrongSums

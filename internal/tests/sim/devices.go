@@ -114,6 +114,8 @@ func (p *process) observe() (done func()) {
 // timeUsed returns the factor by which the processor of a process shortens its computations.
 func (p *process) timeUsed() float64 {
 	switch {
+	case p.c.opt.FailOthers: // the run must outlast its faults: see failuresAroundFlip
+		return 1
 	case p.device != nil:
 		return p.device.timeUsed
 	case p.c.opt.Devices > 0:
@@ -137,7 +139,7 @@ func (c *Cluster) flipInDevice(p *process) bool {
 	if err := errors.Join(err, d.Device.Wait()); err != nil {
 		c.checks.fail("simulator", "%v", err)
 	}
-	c.checks.flipped = &bitFlip{node: p, at: p.state().Transition, what: "its device"}
+	c.checks.flipped = &bitFlip{node: p, at: p.state().Transition, what: "its device", inDevice: true}
 	c.trace.fault("flip-in-device")
 	p.logf("a bit flips in the memory of its device")
 	return true
