@@ -76,6 +76,8 @@ type process struct {
 	nextSaveHangs  time.Duration // is added to the time of the next checkpoint
 	shards         shardCache
 
+	checkpointsWritten uint64 // shows the progress of its disk
+
 	diskHangsIn int           // the disk operation, counted from now, that hangs; 0 means none
 	awaitsStop  bool          // a request to stop the run is on its way to it
 	copiesData  bool          // it does not have all data yet
@@ -358,7 +360,10 @@ func (p *process) Now() time.Time { return p.now() }
 
 func (p *process) Signs() replica.Signs {
 	work := p.engine.WorkDone() + p.pastWork + p.currentWork()
-	return replica.Signs{Work: work, Doing: p.blockedBy, Shard: p.shards.awaited, DataLeft: max(p.dataAt-p.c.now, 0)}
+	return replica.Signs{
+		Work: work, Doing: p.blockedBy, Disk: p.checkpointsWritten,
+		Shard: p.shards.awaited, DataLeft: max(p.dataAt-p.c.now, 0),
+	}
 }
 
 // currentWork returns the progress counter of the current computation, which increases once a second.
@@ -655,6 +660,7 @@ func (p *process) Save(s *checkpoint.Snapshot, done func(checkpoint.Result)) {
 			p.logf("could not write the checkpoint of version %d: %v", s.Transition, r.Err)
 		} else {
 			p.logf("wrote the checkpoint of version %d", s.Transition)
+			p.checkpointsWritten++
 			p.c.noteCheckpoint(s)
 		}
 		done(r)
