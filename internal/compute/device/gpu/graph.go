@@ -126,7 +126,7 @@ type graph struct {
 	tensors []*tensor         // in an order in which they can be computed
 	known   map[string][]view // the results of what has been added, by a key of the operation and its operands
 	phase   int               // no kernel computes tensors of two phases
-	bundles bool // launches take most of its time, as in the body of a loop or in an update: see fuse
+	bundles bool              // launches take most of its time, as in the body of a loop or in an update: see fuse
 }
 
 func (c *compiler) newGraph() *graph { return &graph{compiler: c, known: map[string][]view{}} }
