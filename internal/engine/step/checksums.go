@@ -23,7 +23,7 @@ func ChecksumsOf(s *State, parallel ParallelFor) Checksums {
 }
 
 // IsIntact reports whether a state has the given checksums, and each row of its sparse tables its own.
-// It moves the state off a device, since the caller goes on to read the vectors.
+// It moves the state off a device, since the caller then reads the vectors.
 func IsIntact(s *State, sums Checksums, parallel ParallelFor) bool {
 	s.willWrite()
 	return ChecksumsOf(s, parallel) == sums && CheckAllRows(s, parallel) == nil
