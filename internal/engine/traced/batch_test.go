@@ -71,13 +71,13 @@ func TestFurtherStepsAreKeptWithinTheirShareOfTheMemoryThatIsSpareNow(t *testing
 	memory := int64(0) // other work has all of it while the first step is added
 	spareFor := func(int64) int64 { return memory - f.bytes }
 	for i := range 100 {
-		f.add(furtherStep{text: fmt.Sprint(i), bytes: 10}, spareFor)
+		f.add(furtherStep{text: fmt.Sprint(i), step: &Step{}, bytes: 10}, spareFor)
 		memory = spareShare * 1000
 	}
 	if len(f.byText) != 100 {
 		t.Errorf("%d of 100 small steps are kept", len(f.byText))
 	}
-	f.add(furtherStep{text: "large", bytes: 735}, spareFor)
+	f.add(furtherStep{text: "large", step: &Step{}, bytes: 735}, spareFor)
 	if got := slices.Sorted(maps.Keys(f.byText)); !slices.Equal(got, []string{"99", "large"}) {
 		t.Errorf("the steps %v are kept", got)
 	}
@@ -86,7 +86,7 @@ func TestFurtherStepsAreKeptWithinTheirShareOfTheMemoryThatIsSpareNow(t *testing
 func TestKeptStepsMakeRoomForANewOne(t *testing.T) {
 	t.Parallel()
 	var f furtherSteps
-	f.add(furtherStep{text: "old", bytes: 10}, func(wanted int64) int64 { return wanted })
+	f.add(furtherStep{text: "old", step: &Step{}, bytes: 10}, func(wanted int64) int64 { return wanted })
 	_, err := f.withRoom(func() (*Step, error) {
 		if f.bytes > 0 {
 			return nil, &memlimit.Error{}
