@@ -40,7 +40,7 @@ class Optimizers:
         self._running: list[contextlib.ExitStack] = []  # one step may call another
 
     @contextlib.contextmanager
-    def watching(self, parameters: list[torch.Tensor], scalers: list[Any]) -> Iterator[None]:
+    def watching(self, parameters: list[torch.Tensor], scalers: Sequence[Any] = ()) -> Iterator[None]:
         with contextlib.ExitStack() as stack:
             with torch.inference_mode(False), torch.enable_grad():
                 accumulators = [torch.autograd.graph.get_gradient_edge(parameter).node for parameter in parameters]
