@@ -244,7 +244,7 @@ type Maths struct {
 	// What to do if a gradient contains a NaN or an infinity: "stop" ends the run and reports the step and the tensor;
 	// "skip" skips the update of that step.
 	OnNonfinite string `yaml:"on_nonfinite"`
-	// The version of the data parsing and arithmetic rules, from 2 to 14. New runs use the latest version, and resumed
+	// The version of the data parsing and arithmetic rules, from 2 to 15. New runs use the latest version, and resumed
 	// runs use the version they were started with. Set an older version only to reproduce an old result.
 	Numerics int `yaml:"numerics"`
 }

@@ -29,7 +29,7 @@ early_stopping:
   restore_best: true
 reduce_on_plateau: none
 on_nonfinite: stop
-numerics: 14
+numerics: 15
 # The result does not depend on the fields below: they may differ
 # between nodes and change at a restart.
 checkpoint:

@@ -25,7 +25,8 @@ var versions = [...]struct {
 	11: {decoder: 13}, // released as 8229f68
 	12: {decoder: 14}, // released as 8097d6d
 	13: {decoder: 15}, // released as 2e9b390
-	14: {decoder: 16},
+	14: {decoder: 16}, // released as 785c273
+	15: {decoder: 17},
 }
 
 const (
