@@ -17,6 +17,7 @@ from dlnode.torch._rules import _indices, _layers, _matrices, _noise, _views
 from dlnode.torch._rules._table import NOISE, RANDOM, RULES, unsupported
 from dlnode.torch._rules._views import VIEWS, View
 from dlnode.torch._trace._code import Place, profiling, users_line
+from dlnode.torch._trace._generators import Generators, Stream
 from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, HALVES, Tensors, dtype_of, tensors_in
 
 # No rule gets these.
@@ -59,10 +60,12 @@ class Recorder(Tensors, _private.DispatchMode):
         self.has_halves = False  # whether float32 has replaced a type of 16 bits
 
         self.key = self.graph.input("uint64", [3], RANDOM)
-        self.keys: dict[int, Value] = {}  # in its place, for the generators with some seeds
-        self.fixed_seeds = seeds  # of the generators whose numbers are the same in each step
         self.noise: dict[Value, Tensor] = {}  # the numbers that PyTorch has drawn
-        self._draws: dict[bytes, int] = {}  # the number of each, by the state of its generator
+        self.generators: Generators | None = None  # if the user's code seeds them
+        # Keras makes a generator for each draw, and these are known by their seeds.
+        self.keys: dict[int, Value] = {}  # in place of `key`
+        self.fixed_seeds = seeds  # whose numbers are the same in each step
+        self._stream = Stream(self.key)  # of all others
 
         self._decomposing: list[Any] = []
         self._is_paused = False
@@ -160,15 +163,22 @@ class Recorder(Tensors, _private.DispatchMode):
             self._define_view(tensor, parent, view)
         return result
 
+    def _stream_of(self, generator: torch.Generator) -> Stream | None:
+        if self.generators:
+            return self.generators.stream_of(generator)
+        seed = generator.initial_seed()
+        if seed in self.keys:
+            self._stream.number(generator)  # each draw of the step has a number
+            return Stream(self.keys[seed])
+        return None if seed in self.fixed_seeds else self._stream
+
     def _draw(self, op: Any, rule: Callable[..., Array], args: Any, kwargs: dict[str, Any]) -> Any:
-        """A generator that returns to an earlier state, as in a checkpoint of activations, repeats its numbers."""
-        real = kwargs.get("generator") or torch.default_generator
-        if real.initial_seed() in self.fixed_seeds:
+        given = (arg for arg in (*args, *kwargs.values()) if isinstance(arg, torch.Generator))
+        real = next(given, torch.default_generator)
+        if not (stream := self._stream_of(real)):
             return self._draw_constant(op, args, kwargs)
-        number = self._draws.setdefault(real.get_state().numpy().tobytes(), len(self._draws))
-        key = Array(self.graph, self.keys.get(real.initial_seed(), self.key))
-        number *= real.initial_seed() not in self.keys
-        generator = Generator(self.graph, (key + key.constant([0, 0, number * _DRAWS_OF_AN_OPERATION])).value)
+        key, first = Array(self.graph, stream.key), stream.number(real) * _DRAWS_OF_AN_OPERATION
+        generator = Generator(self.graph, (key + key.constant([0, 0, first])).value)
 
         operands, result = self.value(args), op(*args, **kwargs)
         out, order = self._like(result), list(range(result.ndim))
