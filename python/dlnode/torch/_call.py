@@ -186,7 +186,8 @@ class Call:
             return
         self.objects.show(moment, update.dropped, present)
         self._is_in_body, self._yielded = True, self._yielded + 1
-        yield result
+        with self.updates.seeds.in_body():
+            yield result
         self.objects.end_body(present)
         self._is_in_body = False
 

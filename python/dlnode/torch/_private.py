@@ -33,6 +33,18 @@ def without_function_modes() -> Any:
     return torch._C.DisableTorchFunction()
 
 
+@contextlib.contextmanager
+def without_modes() -> Iterator[None]:
+    """Hide the block from all modes, of functions and of the dispatcher."""
+    with torch._C.DisableTorchFunction(), torch._C._DisableTorchDispatch():
+        yield
+
+
+def identity_of(generator: torch.Generator) -> int:
+    """In some releases, the dispatcher hands out another Python object for the same generator."""
+    return int(generator._cdata)
+
+
 def push_function_mode(mode: Any) -> None:
     torch._C._push_on_torch_function_stack(mode)
 

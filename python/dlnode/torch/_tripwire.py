@@ -66,6 +66,11 @@ class Tripwire[T]:
         self._tensors: dict[int, tuple[torch.Tensor, T]] = {}
         self._aliases: set[int] = set()  # the keys of those that `find_aliases` has added
         self.is_armed = False  # whether all of them are
+        self.outer: Tripwire[Any] | None = None  # is armed and disarmed with this one, and learns of a use first
+
+    @property
+    def tensors(self) -> list[tuple[torch.Tensor, T]]:
+        return list(self._tensors.values())
 
     def add(self, tensors: Iterable[tuple[torch.Tensor, T]]) -> None:
         added = {id(tensor): (tensor, tag) for tensor, tag in tensors}
@@ -90,15 +95,21 @@ class Tripwire[T]:
             return
         for key, (tensor, tag) in self._tensors.items():
             if key not in _armed and (only is None or tag in only):
-                _armed[key] = tensor, functools.partial(self._use, tag)
+                _armed[key] = tensor, functools.partial(self._use, key, tag)
                 tensor.__class__ = _armed_class(tensor.__class__)
         self.is_armed = only is None
+        if self.outer:
+            self.outer.arm()
 
-    def _use(self, tag: T) -> None:
+    def _use(self, key: int, tag: T) -> None:
         self.is_armed = False
+        if self.outer and key in self.outer._tensors:
+            self.outer._use(key, self.outer._tensors[key][1])
         self.on_use(tag)
 
     def disarm(self) -> None:
         self.is_armed = False
         for tensor, _ in self._tensors.values():
             _disarm(tensor)
+        if self.outer:
+            self.outer.disarm()

@@ -6,12 +6,11 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-import torch
-
 from dlnode._data._waits import Reminder
 from dlnode._refusals import TranslationError, require
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import line_of
+from dlnode.torch._trace._generators import Seeds
 from dlnode.torch._trace._steps import Step, Variable
 from dlnode.torch._trace._tracer import Taken, Tracer
 
@@ -46,10 +45,15 @@ class Updates:
         self.error: Exception | None = None
         self.count = 0  # of the batches that were read
         self.samples, self.seconds = 0, 0.0  # in these, and the time for them without that of the traces
-        self.seed: int | None = None  # of the random numbers of the call, once a step has drawn any
+        self.seeds = Seeds()
         self.reminder = Reminder()
         self._ready: collections.deque[Update] = collections.deque()
         self._complete = self._with_dropped(self._grouped())
+
+    @property
+    def seed(self) -> int | None:
+        """That of the call, once a step has drawn from the global generator."""
+        return self.seeds.of_call
 
     def peek(self, count: int) -> list[Update]:
         """Return the next updates, of which there are fewer only at the end."""
@@ -114,8 +118,7 @@ class Updates:
             remedy = "Write x = x - mean in place of x -= mean"
             is_kept = tracer.changes_batches and isinstance(self.source, (list, tuple))
             require(not is_kept, f"the step changes a tensor of its batch in place, which the list keeps. {remedy}")
-            if taken.trace.key and self.seed is None:
-                self.seed = int(torch.randint(2**62, (), device="cpu"))
+            batch.keys = self.seeds.take(taken.trace.generators, self.count, tracer.snapshot.places)
             self.samples += taken.trace.samples
             self.seconds += time.monotonic() - began - (tracer.seconds - traced)
             yield taken

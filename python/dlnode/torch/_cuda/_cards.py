@@ -22,6 +22,9 @@ from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._tensors import tensors_in
 
 _COUNTERS = "step", "mu_product"  # an optimizer keeps these on the CPU, unless it is fused or capturable
+_LEAST_OFFSET = 4  # by which a generator on a card can advance
+
+_stand_ins: dict[int, torch.Generator] = {}  # by the identity of a generator on a card
 
 
 class _Home(NamedTuple):
@@ -159,12 +162,11 @@ class _Following(Redirection):
         super().__init__()
         self.marks = WeakIdKeyDictionary()
         self._mark(on_cpu)
-        self._generators: dict[tuple[int, int], torch.Generator] = {}  # by the id and the seed of one on a card
 
     def __torch_function__(self, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
         if (generator := kwargs.get("generator")) is not None and generator.device.type == "cuda":
-            kwargs = kwargs | {"generator": self._on_cpu(generator)}
+            kwargs = kwargs | {"generator": _stand_in_for(generator)}
         result = super().__torch_function__(function, kinds, args, kwargs)
         name = getattr(function, "__name__", "")
         device = kwargs.get("device", args[1] if name == "to" and len(args) > 1 else None)
@@ -190,9 +192,12 @@ class _Following(Redirection):
         for tensor in tensors:
             self.marks[tensor] = True
 
-    def _on_cpu(self, generator: torch.Generator) -> torch.Generator:
-        key = id(generator), generator.initial_seed()
-        if key not in self._generators:
-            with profiling(None):  # it is not the step that seeds it
-                self._generators[key] = torch.Generator().manual_seed(generator.initial_seed())
-        return self._generators[key]
+
+def _stand_in_for(generator: torch.Generator) -> torch.Generator:
+    """Return a generator on the CPU that lasts until one on a card is seeded again, which resets its offset."""
+    identity = _private.identity_of(generator)
+    if identity not in _stand_ins or not generator.get_offset():
+        with profiling(None):  # it is not the step that seeds it
+            _stand_ins[identity] = torch.Generator().manual_seed(generator.initial_seed())
+        generator.set_offset(generator.get_offset() + _LEAST_OFFSET)
+    return _stand_ins[identity]

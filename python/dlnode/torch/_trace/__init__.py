@@ -7,6 +7,7 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
       _functions                replaces the functions that the recorder cannot follow; _recurrent those of RNNs
       _numbers                  stands for a Python number that changes from batch to batch
       _selections               stands for x[mask], whose length changes, until it is summed
+      _generators               follows the generators of random numbers, and gives each batch its keys
       _optimizers               marks the gradients, and applies the rules of machines=
       _code                     the user's lines, and what their Python code does outside of any object
     _batches, _variables      a batch as the step gets it; the tensors that the step reads and writes

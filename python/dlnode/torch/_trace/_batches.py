@@ -26,6 +26,7 @@ class Batch:
         self.tensors: list[torch.Tensor] = []
         self.cards: list[torch.device | None] = []  # from which they have come
         self.numbers: list[float] = []
+        self.keys: dict[Any, list[int]] = {}  # of its random numbers, unless the seed of the call gives them
         form: list[Any] = []
         self.nest = map_leaves(lambda leaf: self._take(leaf, form), given, form)
         self.form = tuple(form)

@@ -13,7 +13,7 @@ import sys
 import time
 import types
 import warnings
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 import torch
@@ -122,10 +122,10 @@ def line_of(path: str, codes: Iterable[types.CodeType], step: Any) -> str:
 class Observer:
     """Sees each call that a step makes, as a profiler does."""
 
-    def __init__(self) -> None:
+    def __init__(self, see_built_in: Callable[[str, Any], None]) -> None:
+        self.see_built_in = see_built_in  # it gets the event and the function
         self.codes: set[types.CodeType] = set()  # that have run
         self.obstacle = ""  # describes the first effect that the nodes would not repeat
-        self.seeds: set[int] = set()  # that the step has given to a generator of PyTorch
 
     def observing(self) -> contextlib.AbstractContextManager[None]:
         return profiling(self._see)
@@ -141,9 +141,9 @@ class Observer:
     def _see(self, frame: types.FrameType, event: str, called: Any) -> None:
         if event == "call":
             self.codes.add(frame.f_code)
-        elif event == "c_return" and called.__name__ == "manual_seed":
-            self.seeds.add(called.__self__.initial_seed())
-        elif event == "c_call" and not self.obstacle:
+        elif event != "return":
+            self.see_built_in(event, called)
+        if event == "c_call" and not self.obstacle:
             is_write = called.__name__ == "write" and isinstance(called.__self__, io.IOBase)
             if (called is print or is_write) and frame.f_globals.get("__name__") not in _WARNINGS:
                 self.obstacle = f"{Place.here()}: the step prints or writes a file. Do that in the loop"

@@ -23,6 +23,7 @@ from dlnode.torch._rules._table import BATCH, NUMBER, POOLED, RANDOM, VARIABLE
 from dlnode.torch._trace import _functions, _numbers
 from dlnode.torch._trace._batches import Batch, Opaque, selects_trace
 from dlnode.torch._trace._code import Observer, Place, line_of
+from dlnode.torch._trace._generators import Generators
 from dlnode.torch._trace._numbers import Number, is_plain
 from dlnode.torch._trace._optimizers import Optimizers
 from dlnode.torch._trace._reach import Scheduler, Snapshot, numbers_in
@@ -59,9 +60,10 @@ class Recording:
         self.subject, self.batch, self.variables = subject, batch, subject.variables
         self.before = subject.snapshot()
         self.variables.learn_kernels(self.before)
-        self.observer = Observer()
-        self.recorder = Recorder(self.variables.stored_order, self.observer.seeds)
+        self.recorder = Recorder(self.variables.stored_order)
         self.graph = self.recorder.graph
+        self.generators = Generators(self.graph, self.recorder.key, self.before.all(torch.Generator))
+        self.recorder.generators, self.observer = self.generators, Observer(self.generators.see)
         self.optimizers = Optimizers(self.recorder, self.before.all(torch.optim.Optimizer), subject.pooling)
         self.phases: list[Phase] = []
         self.obstacle = ""  # something that the step has done in Python, and that the nodes would not repeat
@@ -105,7 +107,7 @@ class Recording:
             if self.subject.cards:
                 given = zip(self._tensors, self.batch.cards)
                 stack.enter_context(self.subject.cards.redirecting(x for (x, _, _), card in given if not card))
-            with self.observer.observing():
+            with self.generators.following(), self.observer.observing():
                 self.returned = self.subject.step(argument)
         self._end_phase()
         self.after = self._after()
@@ -254,7 +256,7 @@ class Recording:
         logged = [result.value for result in results if result and result.echo is None]
         outputs = [*writes.values(), *logged, *self.graph.violations.values()]
         tensors = [value for _, value, _ in self._tensors]
-        inputs = [*reads.values(), *tensors, *numbers, self.recorder.key]
+        inputs = [*reads.values(), *tensors, *numbers, *self.generators.keys]
         function = pruned(Function(inputs, self.graph.ops, outputs))
         if reasons := [f"{op.origin}: {op.attributes['reason']}" for op in function.ops if op.code == UNSUPPORTED]:
             raise TranslationError(*dict.fromkeys(reasons))
@@ -269,7 +271,7 @@ class Recording:
             tensors=used_tensors,
             batch_numbers=self._numbers,
             numbers=[value for value in numbers if value in used],
-            key=self.recorder.key if self.recorder.key in used else None,
+            generators=self.generators.uses(used, self.before.path_of),
             violations=self.graph.violations,
             samples=self.batch.samples(list(used_tensors)),
             returned=map_leaves(_detached, self.returned),

@@ -21,6 +21,7 @@ from dlnode._refusals import require
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import Place
+from dlnode.torch._trace._generators import Use
 from dlnode.torch._trace._reach import Snapshot
 
 MOST_LOGS = 4096  # the values that the nodes report for an update
@@ -102,7 +103,7 @@ class Trace:
     tensors: dict[int, Value]  # by their indices in the batch
     batch_numbers: list[Value]
     numbers: list[Value]  # those of the batch and of all phases that the nodes need
-    key: Value | None  # of its random numbers
+    generators: list[Use]
     violations: dict[str, Value]
     samples: int
 
@@ -122,6 +123,11 @@ class Trace:
 
     def __post_init__(self) -> None:
         self.step = functools.cache(lambda dropped: Step(self, dropped))
+
+    @property
+    def keys(self) -> list[Value]:
+        """The inputs for its random numbers."""
+        return [use.key for use in self.generators if use.key]
 
     @property
     def logged(self) -> list[Result]:
@@ -239,12 +245,17 @@ class Step:
     @functools.cached_property
     def digest(self) -> str:
         """A hash that is equal for steps with the same program."""
+        return _hash(self.computation, list(self.trace.violations))
+
+    @functools.cached_property
+    def computation(self) -> str:
+        """Like `digest`, but without the messages, which name lines. So it stays if an edit only moves the code."""
         trace, function = self.trace, self.function
-        inputs = [*self.reads.values(), *trace.tensors.values(), *trace.numbers, *filter(None, [trace.key])]
+        inputs = [*self.reads.values(), *trace.tensors.values(), *trace.numbers, *trace.keys]
         slots = [(v.entry(""), v in self.reads, v in self.writes) for v in self.variables]
         counts = len(trace.tensors), trace.samples, [result.is_common for result in trace.logged]
         described = _described(Function(inputs, function.ops, function.outputs))
-        return _hash([(*slot[0][1:4], *slot[1:]) for slot in slots], counts, list(trace.violations), described)
+        return _hash([(*slot[0][1:4], *slot[1:]) for slot in slots], counts, described)
 
     def own_layout(self, pooled: int = 1) -> Layout:
         entries = [variable.entry(f"v/{index}") for index, variable in enumerate(self.variables)]
@@ -294,7 +305,7 @@ class Step:
                 replacements[number] = b.convert(b.reshape(b.slice(vector, 0, index, index + 1), ()), number.dtype)
 
         tensors = list(trace.tensors.values()) + [Value("uint8", (1,))] * (not trace.samples)
-        inputs = [*state, *tensors, vector, *filter(None, [trace.key])]
+        inputs = [*state, *tensors, vector, *trace.keys]
         written = {layout.places[variable]: value for variable, value in self.writes.items()}
         outputs = [written.get(index, value) for index, value in enumerate(state)]
         outputs += [*logs.values(), *trace.violations.values()]
@@ -306,7 +317,8 @@ class Step:
         """Return the tensors that the program takes for a batch."""
         trace = self.trace
         tensors = list(map(batch.array, trace.tensors)) + [np.zeros(1, "uint8")] * (not trace.samples)
-        return [*tensors, np.array([row, *numbers], "float64"), *[np.array(key, "uint64")] * bool(trace.key)]
+        keys = (np.array(batch.keys.get(value, key), "uint64") for value in trace.keys)
+        return [*tensors, np.array([row, *numbers], "float64"), *keys]
 
 
 def _report(b: Builder, results: list[Result], room: int, are_common: bool | None = None) -> Array:
