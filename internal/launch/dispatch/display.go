@@ -25,6 +25,8 @@ type display struct {
 	scored   time.Time       // when showScoring last wrote a line
 	stopping bool            // the nodes are ordered to stop
 
+	showsPastLogs bool // the writer of a feed of calls needs the logs of all batches, and would compute the missing ones itself
+
 	mu        sync.Mutex
 	training  bool                     // a node has reported steps, so transfers are no longer shown
 	copying   time.Time                // since when there have been transfers; zero if there are none
@@ -61,7 +63,7 @@ func (d *display) show(m *machine, r host.Report, past, first bool) {
 			continue
 		}
 		switch e := l.Event; {
-		case past && l.Batches != nil:
+		case past && l.Batches != nil && !d.showsPastLogs:
 		case e == nil:
 			d.merged.Report(now, m.Node, l)
 		case past || slices.Contains(ownEvents, e.EventKind()):
@@ -74,7 +76,8 @@ func (d *display) show(m *machine, r host.Report, past, first bool) {
 		}
 	}
 	// A repetition of old progress would keep the other nodes from being shown. The screen lets it age by itself.
-	isNews := r.Progress != nil && (r.Progress.Age == 0 || first)
+	// Nor may it overtake the logs of its batches.
+	isNews := r.Progress != nil && (r.Progress.Age == 0 || first) && !r.MayHaveMoreLines()
 	if isNews && (r.Phase == host.Running || m.report.Phase == host.Running) {
 		d.merged.Report(now, m.Node, report.Line{Progress: r.Progress})
 	}

@@ -110,6 +110,7 @@ func (c *client) train(ctx context.Context, l *local, node runner.Request) (resu
 		p.steps = 0
 	}
 	p.feed, p.settings.BatchLogs = l.feed, node.Job.BatchLogs
+	c.showsPastLogs = l.task.Feed.Calls
 	if node.Job.Checkpoint.EpochStates {
 		p.settings.EpochStates, p.settings.ShortHistory = true, node.Job.Checkpoint.ShortHistory
 		if p.outbox, err = outbox.Open(l.checkpoints, l.task.Trajectory, c.out.Line); err != nil {

@@ -391,6 +391,9 @@ func (s *session) status(ctx context.Context) (*train.Status, error) {
 // maxLines limits Report.Lines, in bytes.
 const maxLines = 4 << 20
 
+// MayHaveMoreLines reports whether the limit on Lines may have left some for the next report.
+func (r Report) MayHaveMoreLines() bool { return len(r.Lines) > maxLines/2 }
+
 // wholeLines returns the complete lines of a file and of the text that it still lacks, starting at a byte offset.
 func wholeLines(path string, unwritten []byte, offset int64) ([]byte, error) {
 	text, _, err := readContinued(path, unwritten, offset, maxLines)

@@ -133,6 +133,7 @@ func (s *server) completeStatus(ctx context.Context, own report.Status) report.S
 }
 
 func (a *agent) sendProgress(now time.Time) {
+	a.sendBatchLogs() // a reader takes the logs that are missing before a progress for lost
 	a.progressAt = now
 	if a.report.parent.queue.len() <= maxBacklog {
 		a.report.parent.send(report.Line{Progress: new(a.progress(now))})
