@@ -127,7 +127,7 @@ class Inputs:
     def results(self) -> list[Tensor]:
         """Return the values of the example, then all inputs as it has left them, and then their gradients."""
         names = {"torch": torch, "nn": torch.nn, "F": torch.nn.functional, "aten": torch.ops.aten, "grad": _grad}
-        names |= {"inf": math.inf, "nan": math.nan, "flag": self.flag}
+        names |= {"inf": math.inf, "nan": math.nan, "flag": self.flag, "np": np, "parts": _parts}
         names |= zip("abc", self.shapes.integers(2, 6, 3).tolist())
         names |= {function: getattr(self, function) for function in ("f", "between", "among", "ids", "given", "layer")}
         used = {node.id for node in ast.walk(ast.parse(self.example.text)) if isinstance(node, ast.Name)}
@@ -150,6 +150,10 @@ class Inputs:
 def _grad(y: Tensor, x: Tensor) -> Tensor:
     """Return a gradient that has a gradient itself, as for a penalty."""
     return torch.autograd.grad(y.square().sum(), x, create_graph=True)[0]
+
+
+def _parts(*tensors: Tensor) -> list[Tensor]:
+    return [torch.view_as_real(tensor.resolve_conj()) for tensor in tensors]
 
 
 def in_pytorch(inputs: Inputs) -> list[Any]:

@@ -5,8 +5,9 @@ Their own kernels read values, or have gradients that no decomposition covers. E
 
 import functools
 import itertools
+import math
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 from torch import Tensor
@@ -36,21 +37,37 @@ def _embedding_bag(ids: Tensor, table: Tensor, offsets: Any = None, **options: A
         return totals.scatter_reduce(0, places, rows, mode, include_self=False)[:count]
 
     # The first maximum gets the whole gradient. An empty bag takes a row of zeros.
-    maxima = totals.scatter_reduce(0, places, rows.detach(), "amax", include_self=False)
-    candidates = torch.where(rows < maxima.gather(0, places), len(ids), torch.arange(len(ids)).unsqueeze(1))
-    first = torch.full(totals.shape, len(ids)).scatter_reduce(0, places, candidates, "amin")
+    positions, nowhere = torch.arange(len(ids)).unsqueeze(1), torch.full(totals.shape, len(ids))
+    begins = nowhere.scatter_reduce(0, places, positions.expand_as(rows), "amin").gather(0, places) == positions
+    ranks = torch.where(rows.isnan(), torch.where(begins, math.inf, -math.inf), rows.detach())  # only a first NaN wins
+    maxima = totals.scatter_reduce(0, places, ranks, "amax", include_self=False)
+    candidates = torch.where(ranks < maxima.gather(0, places), len(ids), positions)
+    first = nowhere.scatter_reduce(0, places, candidates, "amin")
     return functional.pad(rows, (0, 0, 0, 1)).gather(0, first[:count])
 
 
 def _pdist(input: Tensor, p: float = 2) -> Tensor:
     first, second = torch.triu_indices(len(input), len(input), 1)
+    if p == math.inf:  # each of several largest differences gets the whole gradient
+        return torch.cdist(input[first].unsqueeze(1), input[second].unsqueeze(1), p).flatten()
     return torch.linalg.vector_norm(input[first] - input[second], p, dim=1)
 
 
-def _rrelu(x: Tensor, lower: float, upper: float, training: bool, inplace: bool) -> Tensor:
-    slopes = torch.empty_like(x).uniform_(lower, upper) if training else (lower + upper) / 2
-    y = torch.where(x > 0, x, x * slopes)
-    return x.copy_(y) if inplace else y
+def _stft(x: Tensor, n_fft: int, **options: Any) -> Tensor:
+    """PyTorch finds the frames by their addresses, which would hide that each belongs to one sample."""
+    window, width = options["window"], options["win_length"] or n_fft
+    margins = (n_fft - width) // 2, (n_fft - width + 1) // 2
+    if options["center"]:
+        x = functional.pad(x.unsqueeze(-2), [n_fft // 2] * 2, options["pad_mode"]).squeeze(-2)
+    elif options.get("align_to_window"):
+        x = functional.pad(x, margins)
+    window = functional.pad(x.new_ones(width) if window is None else window, margins)
+    frames = x.unfold(-1, n_fft, options["hop_length"] or n_fft // 4) * window
+    is_one_sided = not frames.is_complex() if options["onesided"] is None else options["onesided"]
+    transform = torch.fft.rfft if is_one_sided else torch.fft.fft
+    spectra: Tensor = transform(frames, norm="ortho" if options["normalized"] else None).transpose(-1, -2)
+    is_complex = frames.is_complex() if options["return_complex"] is None else options["return_complex"]
+    return spectra if is_complex else torch.view_as_real(spectra)
 
 
 def _grid_sample(x: Tensor, grid: Tensor, mode: str, padding_mode: str, align_corners: bool | None) -> Tensor:
@@ -59,14 +76,22 @@ def _grid_sample(x: Tensor, grid: Tensor, mode: str, padding_mode: str, align_co
     pixels, terms = x.flatten(2), []
     for corner in itertools.product(*taps):
         place: Any = 0
-        for (position, _), size in zip(corner, sizes):
-            place = place * size + position
+        for tap, size in zip(corner, sizes):
+            place = place * size + tap.position
         values = pixels.gather(2, place.unsqueeze(1).expand(-1, x.shape[1], -1))
-        terms.append(values * functools.reduce(torch.mul, (weight for _, weight in corner)).unsqueeze(1))
+        is_inside = functools.reduce(torch.logical_and, (tap.is_inside for tap in corner))
+        weight = torch.where(is_inside, functools.reduce(torch.mul, (tap.weight for tap in corner)), 0)
+        terms.append(torch.where(is_inside.unsqueeze(1), values, 0) * weight.unsqueeze(1))
     return sum(terms[1:], terms[0]).unflatten(2, grid.shape[1:-1])
 
 
-def _taps(point: Tensor, size: int, mode: str, padding: str, aligns: bool) -> list[tuple[Tensor, Tensor]]:
+class _Tap(NamedTuple):
+    position: Tensor
+    weight: Tensor
+    is_inside: Tensor
+
+
+def _taps(point: Tensor, size: int, mode: str, padding: str, aligns: bool) -> list[_Tap]:
     """Return the positions along one axis that each point reads, and their weights."""
     point = (point + 1) * ((size - 1) / 2) if aligns else (point + 1) * (size / 2) - 0.5
     point = point if mode == "bicubic" else _padded(point, size, padding, aligns)
@@ -79,7 +104,7 @@ def _taps(point: Tensor, size: int, mode: str, padding: str, aligns: bool) -> li
         t = point - floor
         weights = _far(t + 1), _near(t), _near(1 - t), _far(2 - t)
         taps = [(_padded(floor + shift, size, padding, aligns), weight) for shift, weight in enumerate(weights, -1)]
-    return [(at.long().clamp(0, size - 1), torch.where((at >= 0) & (at < size), weight, 0)) for at, weight in taps]
+    return [_Tap(at.long().clamp(0, size - 1), weight, (at >= 0) & (at < size)) for at, weight in taps]
 
 
 def _near(distance: Tensor) -> Tensor:
@@ -115,6 +140,7 @@ COMPOSITES: dict[Any, Callable[..., Tensor]] = {
     functional.embedding_bag: _embedding_bag,
     functional.grid_sample: _grid_sample,
     functional.pdist: _pdist,
-    functional.rrelu: _rrelu,
     functional.softshrink: _softshrink,
+    torch.stft: _stft,
+    Tensor.stft: _stft,
 }

@@ -66,7 +66,7 @@ class _Alignments:
         (self.end,), (self.prefixes,) = scan(_forward, [first], self.series, [self.may_skip], False)
 
     def losses(self) -> Array:
-        ends = self.end + self.last
+        ends = where(self.last.equal(0), self.end, -math.inf)
         shift = ends.reduce("maximum", [1]).at_least(-1e30)
         return -apply("log", apply("exp", ends - ends.repeating(shift, [1])).sum([1])) - shift
 

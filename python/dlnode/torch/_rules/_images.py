@@ -280,7 +280,7 @@ def _reach(name: str, size: int, axis: int, arguments: tuple[Any, ...]) -> int:
 
 
 @functools.lru_cache(maxsize=256)
-def _matrices(name: str, sizes: Shape, arguments: tuple[Any, ...]) -> list[_Matrix]:
+def _matrices(name: str, sizes: Shape, arguments: tuple[Any, ...], dtype: torch.dtype) -> list[_Matrix]:
     """Return the matrix of each axis. The real operator shows it, with all its conventions.
 
     It gets combs, whose teeth are so far apart that each result reads at most one. Teeth of the height 1 give the
@@ -288,7 +288,7 @@ def _matrices(name: str, sizes: Shape, arguments: tuple[Any, ...]) -> list[_Matr
     """
     matrices = []
     for axis, size in enumerate(sizes):
-        period, positions = _reach(name, size, axis, arguments), torch.arange(size, dtype=torch.float64)
+        period, positions = _reach(name, size, axis, arguments), torch.arange(size, dtype=dtype)
         combs = positions % period == torch.arange(period)[:, None]
         along = [2 * period, *(size if other == axis else 1 for other in range(len(sizes)))]
         images = torch.cat([combs, combs * positions]).view(along).expand(1, 2 * period, *sizes).contiguous()
@@ -310,7 +310,9 @@ def _separable(name: str, n: int, is_backward: bool, out: Array, x: Array, *rest
         rest = rest[1:] or (x.shape[-n:],)  # without the input
     arguments = tuple(tuple(part) if isinstance(part, list) else part for part in rest)
     image = _channels_last(x, n)
-    for axis, matrix in enumerate(_matrices(name, (out if is_backward else x).shape[-n:], arguments), 1):
+    rounds_positions = "nearest" in name and x.dtype != "float64"  # so they must be computed in the same type
+    sizes, dtype = (out if is_backward else x).shape[-n:], torch.float32 if rounds_positions else torch.float64
+    for axis, matrix in enumerate(_matrices(name, sizes, arguments, dtype), 1):
         image = _resample(image, axis, matrix.transposed() if is_backward else matrix)
     return _channels_first(image, out)
 

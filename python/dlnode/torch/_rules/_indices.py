@@ -201,6 +201,14 @@ def bincount(out: Array, ids: Array, weights: Array | None, minlength: int) -> A
     return put(out.filled(0), [checked(ids, minlength)], weights or out.constant(1), "add")
 
 
+def repeat_interleave(out: Array, counts: Array, output_size: int) -> Array:
+    """Each index is the number of the runs that have ended before it."""
+    forbid(counts < 0, "a number of repeats is negative")
+    forbid(counts.sum().not_equal(output_size), f"the repeats do not add up to the output_size {output_size}")
+    ends = counts.op("cumulative", [], counts.shape, combiner="add").astype("int32")
+    return put(out.filled(0), [ends], out.constant(1), "add").op("cumulative", [], out.shape, combiner="add")
+
+
 @rule("histc")
 def _histc(out: Array, x: Array, bins: int, low: float, high: float) -> Array:
     x = x.reshape([x.size])

@@ -153,6 +153,25 @@ def _nll_loss_backward(
     return where(x.positions(axis).equal(x.repeating(classes, [axis])), x.repeating(each, [axis]), 0)
 
 
+@rule("multi_margin_loss")
+def _multi_margin(out: Array, x: Array, target: Array, *rest: Any) -> Array:
+    """As in PyTorch, a NaN adds nothing."""
+    power, margin, weights, reduction = rest
+    x = x.reshape((target.size, x.size // target.size))
+    classes = checked(target.reshape((target.size, 1)), x.shape[1])
+    excess = margin - take_along(x, 1, classes) + x
+    terms = where(x.positions(1).not_equal(classes) & (excess > 0), excess * excess if power == 2 else excess, 0)
+    losses = (terms * take(weights, [classes]) if weights else terms).mean([1])
+    if reduction == _NO_REDUCTION:
+        return losses.reshape(out.shape)
+    return losses.mean([0]) if reduction == _MEAN else losses.sum()
+
+
+def causal_mask(out: Array, scores: Array, mask: Array) -> Array:
+    """Replaces the sum of the two in attention. PyTorch's kernel hides a later position even if it is not finite."""
+    return where(mask.equal(0), scores, -math.inf)
+
+
 @rule("multi_margin_loss_backward")
 def _multi_margin_backward(out: Array, gradient: Array, x: Array, target: Array, *rest: Any) -> Array:
     power, margin, weights, reduction = rest

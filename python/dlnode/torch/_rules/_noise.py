@@ -52,6 +52,11 @@ def _exponential(generator: Generator, out: Array, x: Any = None, rate: float = 
     return apply("log1p", -_fraction(generator, out).at_least(2.0**-30)) / -rate
 
 
+@rule("geometric", NOISE)
+def _geometric(generator: Generator, out: Array, x: Array, p: float) -> Array:
+    return apply("ceil", _exponential(generator, out.of(Value("float64", out.shape)), x, -math.log1p(-p)))
+
+
 @rule("cauchy", NOISE)
 def _cauchy(generator: Generator, out: Array, x: Array, median: float, scale: float) -> Array:
     return apply("tan", (_fraction(generator, out) - 0.5) * math.pi) * scale + median

@@ -8,13 +8,15 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from dlnode._graph._arrays import Array
-from dlnode._graph._functions import UNSUPPORTED, Op, Value
+from dlnode._graph._functions import UNSUPPORTED, Op, Unsupported, Value
 from dlnode._graph._layouts import Layouts
+from dlnode.torch._rules import _remedies
 
 Rule = Callable[..., Any]
 
 RULES: dict[str, Rule | None] = {}  # by "operator" or "operator.overload"; None leaves an overload to PyTorch
 NOISE: dict[str, Rule] = {}  # likewise; these get a Generator first
+COMPLEX: dict[str, Rule] = {}  # likewise, if a tensor is complex; see _complex
 
 BATCH, RANDOM, VARIABLE, NUMBER, POOLED = 1, 2, 4, 8, 16  # what a value may depend on
 
@@ -59,9 +61,9 @@ def forbid(condition: Array, message: str) -> None:
     graph.violations[message] = (count + count.of(earlier) if earlier else count).value
 
 
-def unsupported(out: Array, what: str, *operands: Array) -> Array:
+def unsupported(out: Array, what: str, *operands: Array, remedy: str = "") -> Array:
     """Return a result that the format cannot compute. That is an obstacle only if the step needs it."""
-    args, reason = [x.value for x in operands], f"{what} cannot be traced"
+    args, reason = [x.value for x in operands], Unsupported(what, remedy or _remedies.for_missing("")).reason
     return out.of(out.b.op(UNSUPPORTED, args, out.dtype, out.shape, reason=reason))
 
 

@@ -1,7 +1,7 @@
 """Replaces the functions of PyTorch that the recorder cannot follow: they read values, or bypass the dispatcher."""
 
 import contextlib
-import functools
+import types
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -16,11 +16,11 @@ from dlnode._graph._functions import Unsupported
 from dlnode._patching import intercepted
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
-from dlnode.torch._rules import _views
+from dlnode.torch._rules import _layers, _views
 from dlnode.torch._rules._composites import COMPOSITES
 from dlnode.torch._rules._recurrent import CELLS
 from dlnode.torch._rules._table import BATCH, RANDOM
-from dlnode.torch._trace import _numbers, _recurrent, _selections
+from dlnode.torch._trace import _encoders, _lists, _numbers, _recurrent, _selections
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._numbers import Number
 from dlnode.torch._trace._recorder import Recorder
@@ -29,6 +29,7 @@ from dlnode.torch._trace._tensors import NEEDS_VALUE, tensors_in
 _PRINTS = "the step turns a tensor into text. Return the tensor, and print it in the loop"
 _EXPORTS = "the step gives a tensor to NumPy. Use PyTorch's functions, or return it"
 _PACKED = "a packed sequence cannot be traced. Give the layer the padded batch"
+_BRANCHES = "torch.cond branches on a value that the nodes compute. Compute both sides, and choose with torch.where"
 _READS = {
     **dict.fromkeys(("__bool__", "__float__", "__int__", "__index__"), NEEDS_VALUE),
     "tolist": "the step needs the values of a tensor in Python. Return the tensor, and call tolist in the loop",
@@ -52,7 +53,7 @@ class Functions(torch.overrides.TorchFunctionMode):
 
     def __torch_function__(self, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
         name, kwargs = getattr(function, "__name__", ""), dict(kwargs or {})
-        if _selections.Selection in kinds:
+        if _selections.Selection in kinds and name != "__setitem__":
             return NotImplemented  # so PyTorch asks that class
         try:
             if name in _READS:
@@ -74,14 +75,36 @@ class Functions(torch.overrides.TorchFunctionMode):
             with self.recorder.paused():
                 for tensor in tensors_in([*args[1:2], kwargs.get("tensor_indices_or_sections")]):
                     self.recorder.read(tensor, _READS_OF_SECOND[name])
+        if name == "new" and len(args) == 2 and _lists.is_list(args[1]) and _lists.has_tensors(args[1]):
+            return _lists.stacked(args[1], args[0].dtype)
+        if name == "new":  # a number is a size
+            return function(args[0], *map(self._plain, args[1:]), **kwargs)
         if composite := COMPOSITES.get(function):
             return composite(*args, **kwargs)
         if special := getattr(self, f"_on_{name.strip('_')}", None):
             leading = [kwargs[parameter] for parameter in _LEADING_PARAMETERS if parameter in kwargs]
             options = {parameter: arg for parameter, arg in kwargs.items() if parameter not in _LEADING_PARAMETERS}
             return special(function, *args, *leading, **options)
-        args, kwargs = _promoted(args, kwargs)
-        return function(*args, **kwargs)
+        return self._with_numbers(function, args, kwargs)
+
+    def _with_numbers(self, function: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        """Where a kernel takes no tensor for a number, it gets the value."""
+        promoted, options = _promoted(args, kwargs)
+        try:
+            return function(*promoted, **options)
+        except (RuntimeError, TypeError):
+            numbers = [x for x in (*args, *kwargs.values()) if type(x) is Number]
+            is_own_method = args and type(args[0]) is Number
+            if not numbers or is_own_method or isinstance(function, types.FunctionType):
+                raise
+        return function(*map(self._plain, args), **{name: self._plain(arg) for name, arg in kwargs.items()})
+
+    def _plain(self, x: Any) -> Any:
+        if type(x) is not Number:
+            return x
+        with self.recorder.paused():
+            self.recorder.read(x)
+            return Tensor.item(x)
 
     def _for_each(self, name: str, *args: Any, **kwargs: Any) -> list[Any]:
         is_in_place, name = name.endswith("_"), name.removesuffix("_")
@@ -108,7 +131,7 @@ class Functions(torch.overrides.TorchFunctionMode):
     def _on_masked_select(self, function: Any, x: Tensor, mask: Tensor, **options: Any) -> Any:
         if options or not self._is_changing_mask(mask):
             return function(x, mask, **options)
-        return _selections.select(*torch.broadcast_tensors(x, mask))
+        return _selections.select(self.recorder, *torch.broadcast_tensors(x, mask))
 
     def _on_mm(self, function: Any, matrix: Any, *others: Any, **options: Any) -> Any:
         """A sparse matrix, such as the edges of a graph, may multiply a dense one."""
@@ -141,24 +164,47 @@ class Functions(torch.overrides.TorchFunctionMode):
     _on_sub = _on_addcmul = _on_addcdiv = _on_add
 
     def _on_clamp(self, function: Any, x: Tensor, min: Any = None, max: Any = None, **options: Any) -> Any:
+        """PyTorch takes two numbers or two tensors."""
         (x, *limits), _ = _promoted((x, min, max), {})
-        if tensors := tensors_in(limits):
-            limits = [tensors[0].new_tensor(limit) if _numbers.is_plain(limit) else limit for limit in limits]
+        if tensors_in(limits):
+            for place in (place for place, y in enumerate(limits) if y is not None and not tensors_in(y)):
+                limits[place] = torch.tensor(limits[place], dtype=torch.result_type(x, limits[place]))
         return function(x, *limits, **options)
 
     _on_clip = _on_clamp
 
+    def _on_max(self, function: Any, *args: Any, **options: Any) -> Any:
+        """A number is an axis here, where a tensor would be another operand."""
+        return function(*args[:1], *map(self._plain, args[1:]), **options)
+
+    _on_min = _on_max
+
+    def _on_scatter(self, function: Any, *args: Any, **options: Any) -> Any:
+        """PyTorch spreads a number over the indices, but no scalar tensor."""
+        if len(args) == 4 and type(args[3]) is Number:
+            return function(*args[:3], args[3].to(args[0].dtype).expand(args[2].shape), **options)
+        return self._with_numbers(function, args, options)
+
     def _on_tensor(self, function: Any, *args: Any, **options: Any) -> Any:
         """PyTorch would copy the values of tensors and numbers that are given within a list."""
         is_method = function.__name__ == "new_tensor"
-        data, *rest = args[is_method:] or [options.get("data")]
-        if rest or type(data) is not Number and (isinstance(data, Tensor) or not tensors_in(data)):
+        data, *_ = args[is_method:] or [options.get("data", options.get("obj"))]
+        if isinstance(data, np.ndarray):
+            return _from_numpy(self.recorder, function(*args, **options), data)
+        if type(data) is not Number and (isinstance(data, Tensor) or not _lists.has_tensors(data)):
             return function(*args, **options)
         dtype = options.get("dtype") or (args[0].dtype if is_method else None)
-        stacked = _stacked(data).detach()
-        return stacked.to(dtype or stacked.dtype, copy=True).requires_grad_(options.get("requires_grad", False))
+        return _lists.stacked(data, dtype).requires_grad_(bool(options.get("requires_grad")))
 
-    _on_as_tensor = _on_new_tensor = _on_tensor
+    _on_as_tensor = _on_asarray = _on_new_tensor = _on_tensor
+
+    def _on_cond(self, function: Any, condition: Any, if_true: Any, if_false: Any, operands: Any) -> Any:
+        """It is a branch of Python. Computing both sides could give gradients that are not finite."""
+        with self.recorder.paused():
+            self.recorder.read(condition, _BRANCHES)
+            is_true = bool(condition)
+        with self:
+            return (if_true if is_true else if_false)(*operands)
 
     def _on_full(self, function: Any, *args: Any, **options: Any) -> Any:
         fill = args[-1] if args else None
@@ -171,8 +217,9 @@ class Functions(torch.overrides.TorchFunctionMode):
 
     def _on_getitem(self, function: Any, x: Tensor, index: Any) -> Any:
         """PyTorch would take the value of an index that is a scalar tensor."""
-        if self._is_changing_mask(index) and x.shape[: index.ndim] == index.shape:
-            return _selections.select(x, index)
+        index = _lists.as_index(index)
+        if masked := self._masked(function, x, index):
+            return _selections.select(self.recorder, *masked)
         if not (found := self._scalar_index(x, index)):
             return function(x, index)
         axis, position, rest = found
@@ -182,6 +229,14 @@ class Functions(torch.overrides.TorchFunctionMode):
         return self._on_getitem(function, part, rest)
 
     def _on_setitem(self, function: Any, x: Tensor, index: Any, new: Any) -> None:
+        index = _lists.as_index(index)
+        new = new.to(x.dtype) if type(new) is Number else new
+        is_selected = isinstance(new, _selections.Selection)
+        if is_selected or isinstance(new, Tensor) and new.ndim and len(new) != 1:
+            masked = self._masked(Tensor.__getitem__, x, index)
+            if masked and (is_selected or new.ndim == 1 + masked[0].ndim - masked[1].ndim):
+                _selections.assign(*masked, new)
+                return
         if not (found := self._scalar_index(x, index)):
             function(x, index, new)
             return
@@ -189,6 +244,15 @@ class Functions(torch.overrides.TorchFunctionMode):
         part = x.index_select(axis, position)
         self._on_setitem(function, part, rest, new)
         x.index_copy_(axis, position, part)
+
+    def _masked(self, getitem: Any, x: Tensor, index: Any) -> tuple[Tensor, Tensor] | None:
+        """If an index begins with a mask that changes, return the view that the rest of it gives, and the mask."""
+        mask, *rest = index if isinstance(index, tuple) and index else (index,)
+        if not self._is_changing_mask(mask) or x.shape[: mask.ndim] != mask.shape:
+            return None
+        if not all(map(_selections.is_basic, rest)):
+            return None
+        return getitem(x, (*[slice(None)] * mask.ndim, *rest)) if rest else x, mask
 
     def _scalar_index(self, x: Tensor, index: Any) -> tuple[int, Tensor, tuple[Any, ...]] | None:
         """Find a scalar that changes. Return its axis, it as a vector, and the index with 0 in its place."""
@@ -213,8 +277,13 @@ class Functions(torch.overrides.TorchFunctionMode):
 
     def _on_ctc_loss(self, function: Any, *args: Any, **options: Any) -> Any:
         """PyTorch would turn lists of lengths into tensors without the dispatcher."""
-        lengths = (x if isinstance(x, Tensor) else _stacked(x) for x in args[2:4])
+        lengths = (x if isinstance(x, Tensor) else _lists.stacked(x) for x in args[2:4])
         return function(*args[:2], *lengths, *args[4:], **options)
+
+    def _on_scaled_dot_product_attention(self, function: Any, *args: Any, **options: Any) -> Any:
+        is_causal = args[5] if len(args) > 5 else options.get("is_causal")
+        with self.recorder.replacing(add=_layers.causal_mask) if is_causal else contextlib.nullcontext():
+            return self._with_numbers(function, args, options)
 
     def _on_deepcopy(self, function: Any, tensor: Tensor, memo: Any) -> Tensor:
         """PyTorch would copy the storage."""
@@ -257,14 +326,10 @@ def _indexed_axes(items: Any) -> int:
     return count
 
 
-def _stacked(data: Any) -> Tensor:
-    if isinstance(data, (list, tuple)):
-        parts = list(map(_stacked, data))
-        dtype = functools.reduce(torch.promote_types, (part.dtype for part in parts))
-        return torch.stack([part.to(dtype) for part in parts])
-    if isinstance(data, Tensor):
-        return (data.float() if type(data) is Number and data.is_floating_point() else data).reshape(())
-    return torch.tensor(data)
+def _from_numpy(recorder: Recorder, tensor: Tensor, array: Any) -> Tensor:
+    with recorder.paused():
+        recorder.note_lender(tensor, array)
+    return tensor
 
 
 def _promoted(args: Any, kwargs: dict[str, Any]) -> tuple[Any, dict[str, Any]]:
@@ -293,7 +358,9 @@ def recording(functions: Functions) -> Iterator[None]:
             return original(autocast)
 
     def from_numpy(original: Any, array: Any) -> Any:
-        return array if isinstance(array, Tensor) else original(array)  # the arrays of a batch are tensors
+        if isinstance(array, Tensor):  # the arrays of a batch are tensors
+            return array
+        return _from_numpy(recorder, original(array), array)
 
     def is_positive_definite(_: Any, __: Any, matrix: Tensor) -> Any:
         """PyTorch's own check branches on the symmetry."""
@@ -316,6 +383,8 @@ def recording(functions: Functions) -> Iterator[None]:
         stack.enter_context(torch.jit.optimized_execution(False))
         stack.enter_context(torch.random.fork_rng([]))
         stack.enter_context(sdpa_kernel(SDPBackend.MATH))
+        if torch.backends.mha.get_fastpath_enabled():
+            stack.enter_context(intercepted(torch.nn.TransformerEncoder, "forward", _encoders.forward))
         stack.callback(torch.backends.mha.set_fastpath_enabled, torch.backends.mha.get_fastpath_enabled())
         torch.backends.mha.set_fastpath_enabled(False)
         with recorder, functions:

@@ -158,7 +158,8 @@ def _use_of(followed: _Followed) -> Use:
     generator, state = followed.generator, followed.generator.get_state()
     with _private.without_modes():
         advances = not torch.equal(state, followed.found)
-    return Use(generator, "", followed.own and followed.own.key, advances, None if followed.present else state)
+    key = followed.own.key if followed.own else None
+    return Use(generator, "", key, advances, None if followed.present else state)
 
 
 class Seeds:

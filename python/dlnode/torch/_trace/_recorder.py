@@ -1,6 +1,7 @@
 """Runs each ATen operation on the real tensors, and appends it to a graph."""
 
 import contextlib
+import math
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any
 
@@ -13,8 +14,9 @@ from dlnode._graph._layouts import inverse, memory_order
 from dlnode._graph._random import Generator
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
-from dlnode.torch._rules import _indices, _layers, _matrices, _noise, _views
-from dlnode.torch._rules._table import NOISE, RANDOM, RULES, unsupported
+from dlnode.torch._rules import _complex, _indices, _layers, _matrices, _noise, _remedies, _views
+from dlnode.torch._rules._complex import Pair
+from dlnode.torch._rules._table import COMPLEX, NOISE, RANDOM, RULES, unsupported
 from dlnode.torch._rules._views import VIEWS, View
 from dlnode.torch._trace._code import Place, profiling, users_line
 from dlnode.torch._trace._generators import Generators, Stream
@@ -25,6 +27,7 @@ _OPTIONS = {"dtype", "layout", "device", "pin_memory", "memory_format", "non_blo
 _ONLY_OF_SHAPES = {"is_same_size", "_has_compatible_shallow_copy_type", "_assert_tensor_metadata", "_assert_scalar"}
 _INDEXING = {"index", "index_put", "_index_put_impl"}
 _IN_TYPE_OF_OUT = {"sum", "prod", "mean", "cumsum", "cumprod", "arange", "linspace", "full", "rand", "randn"}
+_MAKING_COMPLEX = {"complex", "polar", "_fft_r2c"}
 _DRAWS_OF_AN_OPERATION = 4  # at most
 
 
@@ -36,7 +39,18 @@ def _refusing_on_errors(op: Any) -> Iterator[None]:
     except (Unsupported, TranslationError):
         raise
     except Exception as error:
-        raise Unsupported(f"the operator {op.overloadpacket} with these arguments") from error
+        raise _missing(op, " with these arguments") from error
+
+
+def _missing(op: Any, detail: str = "", is_complex: bool = False) -> Unsupported:
+    remedy = _remedies.for_missing(_private.signature(op).name, is_complex)
+    return Unsupported(f"the operator {op.overloadpacket}{detail}", remedy)
+
+
+def _has_complex(args: Any, kwargs: dict[str, Any]) -> bool:
+    given = [*args, *kwargs.values()]
+    has_number = any(isinstance(x, complex) or isinstance(x, torch.dtype) and x.is_complex for x in given)
+    return has_number or any(tensor.is_complex() for tensor in tensors_in(given))
 
 
 def _has_nothing_to_compute(op: Any, operands: list[Tensor], results: list[Tensor]) -> bool:
@@ -44,6 +58,10 @@ def _has_nothing_to_compute(op: Any, operands: list[Tensor], results: list[Tenso
     is_defined = "empty" not in _private.signature(op).name
     groups = [results, operands] if is_defined else [results]
     return any(group and not any(tensor.numel() for tensor in group) for group in groups)
+
+
+def _is_dense(result: Any) -> bool:
+    return isinstance(result, Tensor) and result.layout == torch.strided
 
 
 def _narrowed(array: Array, tensor: Tensor) -> Array:
@@ -55,6 +73,8 @@ def _narrowed(array: Array, tensor: Tensor) -> Array:
 
 
 class Recorder(Tensors, _private.DispatchMode):
+    supports_higher_order_operators = True  # so that it can refuse them
+
     def __init__(self, stored_order: Callable[[Tensor], Sequence[int]], seeds: Collection[int] = ()) -> None:
         super().__init__(stored_order)
         self.has_halves = False  # whether float32 has replaced a type of 16 bits
@@ -68,6 +88,7 @@ class Recorder(Tensors, _private.DispatchMode):
         self._stream = Stream(self.key)  # of all others
 
         self._decomposing: list[Any] = []
+        self._replaced: dict[str, Any] = {}  # rules that precede the usual ones
         self._is_paused = False
 
     @contextlib.contextmanager
@@ -80,12 +101,24 @@ class Recorder(Tensors, _private.DispatchMode):
         finally:
             self._is_paused = was_paused
 
+    @contextlib.contextmanager
+    def replacing(self, **rules: Callable[..., Array]) -> Iterator[None]:
+        """Use other rules for some operators."""
+        before, self._replaced = self._replaced, rules
+        try:
+            yield
+        finally:
+            self._replaced = before
+
     # Operations
 
     def __torch_dispatch__(self, op: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
         if self._is_paused or op.namespace == "profiler":
             return op(*args, **kwargs)
+        if op.namespace == "higher_order":
+            reason = Unsupported(f"the operator {op.name()}", _remedies.for_higher_order(op.name())).reason
+            raise TranslationError(f"{Place.here()}: {reason}")
         if self._decomposing:
             return self._record(op, args, kwargs)
         with profiling(None), _private.without_function_modes():
@@ -113,11 +146,16 @@ class Recorder(Tensors, _private.DispatchMode):
             if special := getattr(self, f"_op_{name.strip('_')}", None):
                 return special(op, *args, **kwargs)
             full = (*args, *signature.defaults[len(args) :])
+            if name in _complex.VIEWS_OF_PARTS:
+                return self._view_of_parts(op, _complex.VIEWS_OF_PARTS[name], args[0])
             if name in VIEWS:
                 return self._view(op, VIEWS[name], full)
             if name in _INDEXING:
                 full = (args[0], self._without_masks(name, *args[:3]), *full[2:])
-            for table, follow in (NOISE, self._draw), (RULES, self._apply):
+            if name in _MAKING_COMPLEX or _has_complex(args, kwargs):
+                rule = COMPLEX.get(f"{name}.{signature.overload}", COMPLEX.get(name))
+                return self._apply_complex(op, rule, full, kwargs) if rule else self._without_rule(op, args, kwargs)
+            for table, follow in (NOISE, self._draw), (self._replaced, self._apply), (RULES, self._apply):
                 if rule := table.get(f"{name}.{signature.overload}", table.get(name)):
                     return follow(op, rule, full, kwargs)
         return self._without_rule(op, args, kwargs)
@@ -145,9 +183,29 @@ class Recorder(Tensors, _private.DispatchMode):
                 self._node(tensor).write(array)
         return result
 
+    def _operand(self, arg: Any) -> Any:
+        """Like `value`, but a complex tensor gives a pair of arrays."""
+        if isinstance(arg, (list, tuple)):
+            return list(map(self._operand, arg))
+        return Pair.of(self._node(arg).read()) if isinstance(arg, Tensor) and arg.is_complex() else self.value(arg)
+
+    def _apply_complex(self, op: Any, rule: Callable[..., Any], args: Any, kwargs: dict[str, Any]) -> Any:
+        operands, result = self._operand(args), op(*args, **kwargs)
+        options = {name: arg for name, arg in kwargs.items() if name not in _OPTIONS}
+        if _has_nothing_to_compute(op, tensors_in(args), [result]):
+            self._store(op, result, self._constant(result))
+            return result
+        with _refusing_on_errors(op):
+            array = rule(self._like(result), *operands, **options)
+            if isinstance(array, Pair):
+                array = array.joined() if result.is_complex() else array.real
+            self._store(op, result, array)
+        return result
+
     def _store(self, op: Any, tensor: Tensor, array: Array) -> None:
-        assert array.shape == tuple(tensor.shape), f"{op} gives the shape {array.shape}, want {tuple(tensor.shape)}"
-        array = _narrowed(array, tensor)
+        shape = (*tensor.shape, *[2] * tensor.is_complex())
+        assert array.shape == shape, f"{op} gives the shape {array.shape}, want {shape}"
+        array = array if tensor.is_complex() else _narrowed(array, tensor)
         if _private.signature(op).is_in_place:
             self._node(tensor).write(array)
         else:
@@ -158,9 +216,16 @@ class Recorder(Tensors, _private.DispatchMode):
         result = op(*args)
         tensors = tensors_in(result)
         if tensors and tensors[0].dtype != dtype:
-            raise Unsupported("a view with another type")
+            raise Unsupported("a view with another type", "Convert the values with `to`, or let the batch bring it")
         for tensor, view in zip(tensors, rule(shape, [tuple(tensor.shape) for tensor in tensors], *args[1:])):
-            self._define_view(tensor, parent, view)
+            self._define_view(tensor, parent, _complex.of_pairs(view) if tensor.is_complex() else view)
+        return result
+
+    def _view_of_parts(self, op: Any, view: View, x: Tensor | complex) -> Any:
+        if isinstance(x, complex):  # a gradient conjugates the number by which the step has multiplied
+            return self._op_lift_fresh(op, torch.tensor(x.conjugate(), dtype=torch.complex128))
+        parent, result = self._node(x), op(x)
+        self._define_view(result, parent, view)
         return result
 
     def _stream_of(self, generator: torch.Generator) -> Stream | None:
@@ -172,7 +237,8 @@ class Recorder(Tensors, _private.DispatchMode):
             return Stream(self.keys[seed])
         return None if seed in self.fixed_seeds else self._stream
 
-    def _draw(self, op: Any, rule: Callable[..., Array], args: Any, kwargs: dict[str, Any]) -> Any:
+    def _draw(self, op: Any, rule: Callable[..., Array], args: Any, kwargs: dict[str, Any], kernel: Any = None) -> Any:
+        """`kernel` draws PyTorch's numbers in place of the operator."""
         given = (arg for arg in (*args, *kwargs.values()) if isinstance(arg, torch.Generator))
         real = next(given, torch.default_generator)
         if not (stream := self._stream_of(real)):
@@ -180,7 +246,7 @@ class Recorder(Tensors, _private.DispatchMode):
         key, first = Array(self.graph, stream.key), stream.number(real) * _DRAWS_OF_AN_OPERATION
         generator = Generator(self.graph, (key + key.constant([0, 0, first])).value)
 
-        operands, result = self.value(args), op(*args, **kwargs)
+        operands, result = self.value(args), (kernel or op)(*args, **kwargs)
         out, order = self._like(result), list(range(result.ndim))
         is_elementwise = _private.signature(op).name not in _noise.ALONG_AN_AXIS
         if isinstance(operands[0], Array) and operands[0].shape == out.shape and is_elementwise:
@@ -215,8 +281,10 @@ class Recorder(Tensors, _private.DispatchMode):
 
     def _computed_now(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         """Return the results of an operation as constants, whose operands must then stay as they are."""
+        remedy = "" if op is torch.where else _remedies.for_dynamic_shape(_private.signature(op).name)
+        obstacle = f"the shape of a result of {op.overloadpacket} depends on the data. {remedy}" if remedy else ""
         for tensor in tensors_in([*args, *kwargs.values()]):
-            self.read(tensor, DYNAMIC_SHAPE)
+            self.read(tensor, obstacle or DYNAMIC_SHAPE)
         result = op(*args, **kwargs)
         copies = [tensor.clone() for tensor in tensors_in(result)]  # they may share a storage
         for tensor in copies:
@@ -239,7 +307,8 @@ class Recorder(Tensors, _private.DispatchMode):
         if torch.Tag.dynamic_output_shape in op.tags:
             return self._computed_now(op, args, kwargs)
         if torch.Tag.inplace_view in op.tags or signature.name == "set":
-            raise Unsupported(f"the operator {op.overloadpacket}, which changes the memory of a tensor,")
+            remedy = "Assign a new tensor to the variable, or use copy_"
+            raise Unsupported(f"the operator {op.overloadpacket}, which changes the memory of a tensor,", remedy)
         if signature.is_in_place and hasattr(torch.ops.aten, signature.name):
             with self:
                 return args[0].copy_(getattr(torch.ops.aten, signature.name)(*args, **kwargs))
@@ -248,28 +317,34 @@ class Recorder(Tensors, _private.DispatchMode):
             return self._decompose(op, args, kwargs)
 
         # PyTorch's own kernel gives the results, so that the check also covers the decomposition.
-        operands, result = self.value(tensors_in([*args, *kwargs.values()])), op(*args, **kwargs)
+        operands = [self._node(tensor).read() for tensor in tensors_in([*args, *kwargs.values()])]
+        result, is_complex = op(*args, **kwargs), _has_complex(args, kwargs)
         reals = list(result) if isinstance(result, (list, tuple)) else [result]
         try:
             with _refusing_on_errors(op):
                 parts = self._decompose(op, args, kwargs)
-                arrays = self.value(parts if isinstance(parts, (list, tuple)) else [parts])
+                parts = parts if isinstance(parts, (list, tuple)) else [parts]
+                arrays = [self._node(part).read() if isinstance(part, Tensor) else None for part in parts]
         except Unsupported:
             if not tensors_in(reals):
                 raise
             is_constant = not any(self.graph.sources[x.value] for x in operands)
-            arrays = [self._instead(op, real, is_constant, operands) if tensors_in(real) else None for real in reals]
+            arrays = [self._constant(real) if is_constant and _is_dense(real) else None for real in reals]
         for real, array in zip(reals, arrays):
             if isinstance(real, Tensor):
-                fits = array and array.size == real.numel()  # the helpers of a backward pass may differ
-                self._store(op, real, array.reshape(real.shape) if fits else self._instead(op, real, False, operands))
+                shape = (*real.shape, *[2] * real.is_complex())
+                if not array or array.size != math.prod(shape):  # the helpers of a backward pass may differ
+                    array = self._instead(op, real, operands, is_complex)
+                self._store(op, real, array.reshape(shape))
         return result
 
-    def _instead(self, op: Any, real: Tensor, is_constant: bool, operands: list[Array]) -> Array:
-        what = f"the operator {op.overloadpacket}"
-        if real.is_complex() or real.layout != torch.strided:
-            raise Unsupported(f"{what}, whose result is {'complex' if real.is_complex() else 'sparse'},")
-        return self._constant(real) if is_constant else unsupported(self._like(real), what, *operands)
+    def _instead(self, op: Any, real: Tensor, operands: list[Array], is_complex: bool) -> Array:
+        if not _is_dense(real):
+            raise Unsupported(f"the operator {op.overloadpacket}, whose result is sparse,", "Use dense tensors")
+        what = f"the operator {op.overloadpacket}{' of complex numbers' * is_complex}"
+        remedy = _remedies.for_missing(_private.signature(op).name, is_complex)
+        part = unsupported(self._like(real), what, *operands, remedy=remedy)
+        return Pair(part, part).joined() if real.is_complex() else part
 
     def _decompose(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         decomposition, result = _private.decomposition(op), NotImplemented
@@ -281,7 +356,8 @@ class Recorder(Tensors, _private.DispatchMode):
             finally:
                 self._decomposing.pop()
         if result is NotImplemented:
-            raise Unsupported(f"the operator {[*self._decomposing, op][0].overloadpacket}")
+            is_complex = _has_complex(args, kwargs)
+            raise _missing([*self._decomposing, op][0], " of complex numbers" * is_complex, is_complex)
         return result
 
     # The operators that `_record` finds by their names
@@ -289,9 +365,11 @@ class Recorder(Tensors, _private.DispatchMode):
     def _op_lift_fresh(self, op: Any, tensor: Tensor) -> Tensor:
         """A tensor from NumPy shares the memory of its array, which the step must not change."""
         self.has_halves |= tensor.dtype in HALVES
-        tensor = tensor.float() if tensor.dtype in HALVES else tensor.clone()
-        self.define(tensor, self._constant(tensor))
-        return tensor
+        copy = tensor.float() if tensor.dtype in HALVES else tensor.clone()
+        self.define(copy, self._constant(copy))
+        if not tensor.untyped_storage().resizable():
+            self._node(copy).lender = lambda: "an unknown array"
+        return copy
 
     def _op_local_scalar_dense(self, op: Any, tensor: Tensor) -> Any:
         self.read(tensor)
@@ -308,7 +386,27 @@ class Recorder(Tensors, _private.DispatchMode):
     def _op_masked_select(self, op: Any, x: Tensor, mask: Tensor) -> Tensor:
         with self:
             x, mask = torch.broadcast_tensors(x, mask)
-            return torch.ops.aten.index(x, [mask])
+            return torch.ops.aten.index(x.reshape(-1), [mask.reshape(-1)])
+
+    def _op_repeat_interleave(self, op: Any, counts: Tensor, output_size: int | None = None) -> Any:
+        if output_size is None or self.is_constant(counts):
+            return self._computed_now(op, (counts,), {"output_size": output_size})
+        return self._apply(op, _indices.repeat_interleave, (counts,), {"output_size": output_size})
+
+    def _op_rrelu_with_noise(self, op: Any, x: Tensor, slopes: Tensor, *args: Any, **options: Any) -> Tensor:
+        """PyTorch draws a slope for each negative element, and the nodes draw one for each."""
+        lower, upper, is_training, generator = *args, *_private.signature(op).defaults[2 + len(args) :]
+        options = {"generator": generator} | options
+
+        def kernel(*_: Any, **__: Any) -> Tensor:
+            torch.ops.aten.rrelu_with_noise(x, slopes, lower, upper, True, **options)
+            return slopes
+
+        if is_training:
+            self._draw(torch.ops.aten.uniform_.default, NOISE["uniform"], (slopes, lower, upper), options, kernel)
+        with self:
+            y = x * slopes.masked_fill_(~(x <= 0), 1) if is_training else torch.where(x > 0, x, x * (lower + upper) / 2)
+            return x.copy_(y) if _private.signature(op).is_in_place else y
 
     def _op_bincount(self, op: Any, ids: Tensor, weights: Tensor | None = None, minlength: int = 0) -> Any:
         """The shape is static if `minlength` is the number of all classes."""
@@ -324,22 +422,23 @@ class Recorder(Tensors, _private.DispatchMode):
         if tuple(tensor.shape) == tuple(shape):
             return tensor
         if tensor.numel():
-            raise Unsupported("resizing a tensor")
-        self.define(op(tensor, shape, **options), self._like(tensor).filled(0))
+            raise Unsupported("resizing a tensor", "Make a new one with the other shape")
+        self.define(op(tensor, shape, **options), self._constant(torch.zeros_like(tensor)))
         return tensor
 
     def _op_as_strided(self, op: Any, tensor: Tensor, *args: Any) -> Tensor:
         """Find each element of the result in the tensor that is no view."""
         root = self._node(tensor)
         forms = {node: form for form, node in self._nodes[tensor.untyped_storage()].items()}
-        while root.parent and root.parent in forms:
+        while root.parent and root.parent in forms and forms[root.parent][3] == forms[root][3]:
             root = root.parent
         offset, shape, strides, _ = forms[root]
         result = op(tensor, *args)
         memory = torch.full([tensor.untyped_storage().nbytes() // tensor.element_size()], -1)
-        memory.as_strided(shape, strides, offset).copy_(torch.arange(root.array.size).view(shape))
+        memory.as_strided(shape, strides, offset).copy_(torch.arange(math.prod(shape)).view(shape))
         places = memory.as_strided(result.shape, result.stride(), result.storage_offset())
         if (places < 0).any():
-            raise Unsupported("a view of memory outside its tensor")
-        self._define_view(result, root, _views.of_elements(shape, places.numpy()))
+            raise Unsupported("a view of memory outside its tensor", "Take the view from the whole tensor")
+        view = _views.of_elements(shape, places.numpy())
+        self._define_view(result, root, _complex.of_pairs(view) if result.is_complex() else view)
         return result

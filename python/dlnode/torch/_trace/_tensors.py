@@ -7,14 +7,17 @@ need no special case.
 import weakref
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
+import numpy as np
 import torch
 from torch import Tensor
 
 from dlnode._graph._arrays import Array
 from dlnode._graph._functions import TYPES, Unsupported, Value
 from dlnode._graph._layouts import inverse, pick
+from dlnode._refusals import TranslationError
+from dlnode.torch._rules._complex import CONJUGATE, SAME
 from dlnode.torch._rules._table import VARIABLE, Graph
 from dlnode.torch._rules._views import View
 from dlnode.torch._trace._code import Place
@@ -28,6 +31,7 @@ NEEDS_VALUE = (
     "the step needs the value of a tensor in Python, as `if loss > 1` or a log message does. "
     "Return the tensor to the loop, or use torch.where"
 )
+_AS_REAL = "Keep its parts, which torch.view_as_real gives, and call torch.view_as_complex within the step"
 _ON_CPU = "Keep the model and the data on the CPU"
 _ON_CARD = (
     "With dlnode.torch, pass device= to Cluster, and keep the tensor in a variable that the step names. "
@@ -38,7 +42,7 @@ _ON_CARD = (
 def dtype_of(tensor: Tensor) -> str:
     name = str(tensor.dtype).removeprefix("torch.")
     if name not in TYPES:
-        raise Unsupported(f"the type {name}")
+        raise Unsupported(f"the type {name}", _AS_REAL if tensor.is_complex() else "Convert the tensor to float32")
     return TYPES[name]
 
 
@@ -52,7 +56,18 @@ def key_of(tensor: Tensor) -> Key:
 
 
 def _form(tensor: Tensor) -> Key:
-    return tensor.storage_offset(), tuple(tensor.shape), tensor.stride(), tensor.dtype
+    """A view may show its memory as conjugate or as negative."""
+    kind = tensor.dtype, tensor.is_conj(), tensor.is_neg()
+    return tensor.storage_offset(), tuple(tensor.shape), tensor.stride(), kind
+
+
+def _as_real(tensor: Tensor) -> Tensor:
+    """The array of a complex tensor has a last axis for its two parts."""
+    return torch.view_as_real(tensor.detach().resolve_conj()) if tensor.is_complex() else tensor
+
+
+def _refuse_write(*_: Array) -> NoReturn:
+    raise Unsupported("a change to a complex tensor that outlasts the step", _AS_REAL)
 
 
 def _as_numpy(tensor: Tensor) -> Any:
@@ -74,6 +89,7 @@ class _Node:
     parent: _Node | None = None
     view: View | None = None
     source: Array | None = None  # the value of the parent from which `array` was taken
+    lender: Callable[[], Any] | None = None  # returns the array of NumPy with its memory, as long as that exists
 
     def read(self) -> Array:
         if self.parent and self.view and (source := self.parent.read()) is not self.source:
@@ -81,6 +97,9 @@ class _Node:
         return self.array
 
     def write(self, array: Array) -> None:
+        if self.lender and self.lender() is not None:
+            remedy = "Copy the array with torch.tensor, or keep a tensor in its place"
+            raise Unsupported("a write to a tensor that shares its memory with an array of NumPy", remedy)
         if self.parent and self.view:
             self.parent.write(self.view.put(self.parent.read(), array))
             self.source = self.parent.read()
@@ -120,6 +139,13 @@ class Tensors:
         """Give a new tensor its value."""
         self._nodes[tensor.untyped_storage()] = {_form(tensor): _Node(array)}
 
+    def note_lender(self, tensor: Tensor, array: Any) -> None:
+        """A tensor from NumPy may be written once nothing else can see its array."""
+        while isinstance(array.base, np.ndarray):
+            array = array.base
+        if array.base is None and (node := self._node(tensor)).lender:
+            node.lender = weakref.ref(array)
+
     def define_as_view(self, tensor: Tensor, parent: Tensor, view: View) -> None:
         """Let a copy of some elements stand for a view of them. If that matters, the check sees a difference."""
         node = self._node(parent)
@@ -127,32 +153,40 @@ class Tensors:
 
     def take_as_input(self, tensor: Tensor, source: int, order: Sequence[int]) -> Value:
         """Define a tensor by a new input, which has its axes in some order."""
+        if tensor.is_complex():
+            raise TranslationError(f"{Place.here()}: the batch has a complex tensor. {_AS_REAL}")
         value = self.graph.input(dtype_of(tensor), pick(tensor.shape, order), source)
         node = _Node(Array(self.graph, value).transpose(inverse(order)))
         self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = node
         return value
 
     def knows(self, tensor: Tensor) -> bool:
-        return _form(tensor) in self._nodes.get(tensor.untyped_storage(), ())
+        """Report whether a tensor has a value. A complex one that is constant or from outside needs no variable."""
+        node = self._nodes.get(tensor.untyped_storage(), {}).get(_form(tensor))
+        if node and tensor.is_complex():
+            return not self.is_constant(tensor) and not (node.view and node.view.put is _refuse_write)
+        return node is not None
 
     def value(self, arg: Any) -> Any:
         """Return the present array of a tensor, a list with those of several, or any other argument as it is."""
         if isinstance(arg, Tensor):
+            if arg.is_complex():
+                raise Unsupported("a complex tensor that outlasts the step", _AS_REAL)
             return self._node(arg).read()
         return list(map(self.value, arg)) if isinstance(arg, (list, tuple)) else arg
 
     def is_constant(self, tensor: Tensor) -> bool:
-        return not self.graph.sources[self.value(tensor).value]
+        return not self.graph.sources[self._node(tensor).read().value]
 
     def read(self, tensor: Tensor, obstacle: str = NEEDS_VALUE) -> None:
         """Note that Python gets the value of a tensor."""
         if not self.is_constant(tensor):
-            self.reads.append(Read(self.value(tensor), _as_numpy(tensor), Place.here(), obstacle))
+            self.reads.append(Read(self._node(tensor).read(), _as_numpy(_as_real(tensor)), Place.here(), obstacle))
 
     def _node(self, tensor: Tensor) -> _Node:
         if tensor.layout != torch.strided or tensor.is_nested:
             raise Unsupported("a sparse tensor", "Use dense ones, and sparse=False in embeddings")
-        if not self.knows(tensor):
+        if _form(tensor) not in self._nodes.get(tensor.untyped_storage(), ()):
             self._add_outside(tensor)
         return self._nodes[tensor.untyped_storage()][_form(tensor)]
 
@@ -164,15 +198,29 @@ class Tensors:
         if not tensor.numel():
             self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = _Node(self._constant(tensor))
             return
+        if tensor.is_complex():
+            self._add_complex(tensor)
+            return
         value = self.take_as_input(tensor, VARIABLE, self.stored_order(tensor))
         alias = tensor.detach()
         self.outside[key_of(tensor)] = Outside(tensor, alias, alias.clone(), value, self.value(tensor))
 
+    def _add_complex(self, tensor: Tensor) -> None:
+        """Its parts are a variable, which the step may read, as for a rotary embedding."""
+        if tensor.requires_grad:
+            raise Unsupported("a complex parameter", _AS_REAL)
+        plain, view = (tensor.conj(), CONJUGATE) if tensor.is_conj() else (tensor, SAME)
+        self._define_view(tensor, self._node(torch.view_as_real(plain)), View(view.get, _refuse_write))
+
     def _like(self, tensor: Tensor | None) -> Any:
-        return None if tensor is None else Array(self.graph, Value(dtype_of(tensor), tuple(tensor.shape)))
+        """That of a complex tensor is like one of its parts."""
+        if tensor is None:
+            return None
+        return Array(self.graph, Value(dtype_of(_as_real(tensor)), tuple(tensor.shape)))
 
     def _constant(self, tensor: Tensor) -> Array:
-        return Array(self.graph, self.graph.constant(_as_numpy(tensor.to_dense()), dtype_of(tensor)))
+        real = _as_real(tensor.to_dense())
+        return Array(self.graph, self.graph.constant(_as_numpy(real), dtype_of(real)))
 
     def _define_view(self, tensor: Tensor, parent: _Node, view: View) -> None:
         node = _Node(parent.array, parent, view) if tensor.numel() else _Node(self._constant(tensor))
