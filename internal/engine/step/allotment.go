@@ -28,7 +28,7 @@ type allotment struct {
 }
 
 // unplannedBytes is the memory of workers for which the estimate of the program has room.
-const unplannedBytes = programBytes / 4
+const unplannedBytes = 16 << 20
 
 func (l *layerTrainer) allot(t *Task, threads, nodes int, spare func() int64) allotment {
 	m, f, cache := t.Memory(), t.fusion(), int64(t.Trained.QuantizedBytes())

@@ -138,8 +138,9 @@ func (m Memory) Total(threads int) int64 {
 	return m.State + m.Start + m.Copy + m.Sum + m.Mean + m.Paused + int64(workers)*m.Worker
 }
 
-// programBytes is the memory of a node with a tiny job, and the garbage of a small heap.
-const programBytes = 64 << 20
+// programBytes is the memory of a node with a tiny job, and the garbage of a small heap. Such a node allocates 22 MB.
+// The rest has room for its whole executable, since the kernel decides how much of that is resident: often 47 MB.
+const programBytes = 80 << 20
 
 // linkBytes is the memory of the buffers of a busy link, in gRPC and in the kernel. maxBusyLinks of them are full at a time.
 const linkBytes, maxBusyLinks = 8 << 20, 8

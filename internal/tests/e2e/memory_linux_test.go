@@ -82,7 +82,7 @@ epochs: 1
 	}
 }
 
-// One node would need 715 MB for this batch, and each of two needs 408 MB.
+// One node would need 732 MB for this batch, and each of two needs 425 MB.
 func TestABatchThatFitsOnlyOnTwoNodesTrainsUnderTheirLimits(t *testing.T) {
 	needPlainProgram(t)
 	groups := twoCgroups(t)

@@ -69,15 +69,19 @@ func forFootprints(t *testing.T, test func(t *testing.T, net footprint, threads 
 // The prediction of dlnode job show is safe as the limit of a container, however far the garbage collector lags.
 func TestMemoryStaysWithinThePredictedLimit(t *testing.T) {
 	needPlainProgram(t)
-	forFootprints(t, func(t *testing.T, net footprint, threads int) {
-		f := newFleet(t, net.job(net.model))
+	test := func(t *testing.T, j job, threads int) {
+		f := newFleet(t, j)
 		predicted := f.predictedMemory(threads)
 		used := f.peakMemory(threads, fmt.Sprintf("GOMEMLIMIT=%.0f", predicted/10*9)) // as dlnode sets it in a cgroup
 		t.Logf("predicted %.1f MB, used %.1f MB", predicted/1e6, used/1e6)
 		if used > predicted {
 			t.Error("the memory used exceeds the prediction")
 		}
-	})
+	}
+	forFootprints(t, func(t *testing.T, net footprint, threads int) { test(t, net.job(net.model), threads) })
+
+	// This is the first to fail if the program has outgrown programBytes of package step.
+	t.Run("smallest", func(t *testing.T) { test(t, footprints[0].job(footprints[0].least), 1) })
 }
 
 // The memory that dlnode job show predicts is what the process uses beyond one that trains the smallest model on the
