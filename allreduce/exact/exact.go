@@ -18,8 +18,10 @@
 //		if _, found := exact.FirstNonFinite(seen); found {
 //			return errors.New("the gradient is not finite")
 //		}
-//		if exact.Overflow(exponents, seen) {
+//		slack := exact.Slack(terms, 32)
+//		if exact.Overflow(exponents, seen) || exact.Coarse(exponents, seen, slack) {
 //			exact.Raise(exponents, seen)
+//			exact.Lower(exponents, seen, slack)
 //			continue
 //		}
 //		// Sum over the ring, and apply the result.
@@ -50,6 +52,10 @@
 // and the attempt is retried. One retry is always enough, and gives the bits that the
 // right e would have given at once. Otherwise Commit computes e for the next step.
 // Both depend on replicated values only, so all nodes have the same exponents.
+//
+// After one huge gradient, e is far too large for the next ones, which would be
+// rounded to a few bits or to 0. The ranks find that too (Coarse), and retry with a
+// smaller e (Lower).
 //
 // # Why nothing is lost at the edges
 //

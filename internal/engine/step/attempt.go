@@ -57,8 +57,9 @@ type Attempt struct {
 	scored    *State      // with ScoresPeriod, the state
 }
 
-// Overflow records why an attempt has other exponents than the first: the previous attempt saw values that did not fit. They are a
-// function of state and step, so the retry must see the same ones; otherwise one of the two attempts was computed incorrectly.
+// Overflow records why an attempt has other exponents than the first: the previous attempt saw values that were too
+// large for its grids, or far too small. They are a function of state and step, so the retry must see the same ones;
+// otherwise one of the two attempts was computed incorrectly.
 type Overflow struct {
 	GradExps   []int16 `json:"Grad"` // of the first attempt
 	ScalarExps []int16 `json:"Scalar"`
@@ -177,17 +178,19 @@ func (a *Attempt) retry() *Attempt {
 	return next
 }
 
-// retryLarger returns the next attempt, with the exponents of the state raised to fit what a has seen.
-func (a *Attempt) retryLarger(vd *Verdict) *Attempt {
-	next := a.retry()
+// retryFitted returns the next attempt, with the exponents of the state raised or lowered to fit what a has seen.
+func (a *Attempt) retryFitted(t *Task, vd *Verdict) *Attempt {
+	next, slack := a.retry(), t.slacksOf(a.Kind)
 	next.Overflow = &Overflow{next.GradExps, next.ScalarExps, slices.Clone(vd.grad), slices.Clone(vd.scalar)}
 	next.GradExps, next.ScalarExps = slices.Clone(next.GradExps), slices.Clone(next.ScalarExps)
 	copy(next.GradExps, a.unguessed.grad)
 	copy(next.ScalarExps, a.unguessed.scalar)
 	if a.Kind == Update {
 		exact.Raise(next.GradExps, vd.grad)
+		exact.Lower(next.GradExps, vd.grad, slack.grad)
 	}
 	exact.Raise(next.ScalarExps, vd.scalar)
+	exact.Lower(next.ScalarExps, vd.scalar, slack.scalar)
 	return next
 }
 

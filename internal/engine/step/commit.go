@@ -1,9 +1,6 @@
 package step
 
-import (
-	"github.com/dlnode/dlnode/allreduce/exact"
-	"github.com/dlnode/dlnode/train/report"
-)
+import "github.com/dlnode/dlnode/train/report"
 
 // Commit applies a successful attempt to the state, identically on every node. It can't fail. It overwrites mean.
 func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
@@ -48,7 +45,7 @@ func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel
 		s.Skipped += steps
 	} else {
 		t.trainer.update(t, s, a, vd, mean, parallel)
-		exact.Commit(s.GradExps, vd.grad)
+		commitGrids(s.GradExps, vd.grad, t.slacksOf(Update).grad)
 	}
 	s.Samples += vd.Count
 	s.Step += steps

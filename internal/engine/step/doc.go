@@ -16,8 +16,8 @@
 //     two, given by the tensor's exponent.
 //  5. The all-reduce sums over all ranks, divides by the number of samples, and gives every rank all headers ([EncodeHeader],
 //     [PrepareAllReduce]).
-//  6. [Judge] decides from the headers: commit, retry (with larger exponents after an overflow), end the run, or expel a rank that was
-//     proved faulty.
+//  6. [Judge] decides from the headers: commit, retry (with other exponents if a grid did not fit), end the run, or expel a
+//     rank that was proved faulty.
 //  7. [Commit] applies the mean gradient to the state.
 //
 // That is an exact step. In a job with sync, the unit of work is a virtual worker instead of a microbatch, and an update may be a round
@@ -35,6 +35,7 @@
 //	state.go, snapshot.go, checksums.go     State, its checkpoint, its comparison between replicas
 //	state_numerics2.go                      how runs of numerics version 2 differ
 //	attempt.go                              Attempt and its retries
+//	grids.go                                when the grid of a sum is too coarse
 //	samples.go, prefetch.go, worker.go      loading and computing one microbatch
 //	fuse.go, allotment.go                   several microbatches in one pass; what a node does with its memory
 //	lengths.go, guess.go, progress.go       the longest microbatch; the first grid of a sum; the progress within a step

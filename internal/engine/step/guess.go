@@ -45,12 +45,11 @@ func guessed(ofState, guess int16) int16 {
 	return ofState
 }
 
-// guessedTooLarge reports whether a guess has cost too much precision. Gradients are judged by the largest of all tensors, because that of
-// some, such as the bias of attention's keys, is only rounding noise.
+// guessedTooLarge reports whether a guess of a first attempt has cost too much precision.
+//
+// The gradient of some tensors, such as the bias of attention's keys, is only rounding noise. So a run, which guesses
+// once, judges all gradients by the largest. Calls guess again and again, and judge each by itself.
 func (a *Attempt) guessedTooLarge(t *Task, vd *Verdict) bool {
-	if a.Overflow != nil { // a retry has no guesses
-		return false
-	}
 	coarse := func(seen int16, terms int) bool {
 		return seen != exact.None && exact.Bits(terms)-guessedExponent+int(seen) < fewestBits
 	}
@@ -63,9 +62,14 @@ func (a *Attempt) guessedTooLarge(t *Task, vd *Verdict) bool {
 			return true
 		}
 	}
+	judgesEach := t.Feed.Calls && !numerics.CoarseGrids.In(t.Job.Numerics)
 	for i, e := range a.unguessed.grad {
-		if e == exact.MinExponent && vd.grad[i] != exact.None {
+		switch {
+		case e != exact.MinExponent || vd.grad[i] == exact.None:
+		case !judgesEach:
 			return coarse(slices.Max(vd.grad), t.maxUnits())
+		case coarse(vd.grad[i], t.maxUnits()):
+			return true
 		}
 	}
 	return false

@@ -349,7 +349,7 @@ func (j *judge) retryOnCPUs() {
 	j.verdict.Retry.Dispute = &d
 }
 
-// checkExponents decides whether the sums are exact, must be retried with larger exponents, or
+// checkExponents decides whether the sums are exact, must be retried with other exponents, or
 // are not finite.
 //
 // The values that an attempt sees are a function of the state and the step, unless a rank is faulty. One incorrect gradient must neither
@@ -379,10 +379,10 @@ func (j *judge) checkExponents() {
 	case badScalar:
 		vd.nonfinite = fail(t.metrics[scalar].metric.Name)
 	case a.Kind == Update && exact.Overflow(a.GradExps, vd.grad), exact.Overflow(a.ScalarExps, vd.scalar):
-		vd.Retry = a.retryLarger(vd)
+		vd.Retry = a.retryFitted(t, vd)
 		vd.Retry.Dispute = a.worstOverflow(t, hs)
-	case a.guessedTooLarge(t, vd):
-		vd.Retry = a.retryLarger(vd)
+	case a.isTooCoarse(t, vd):
+		vd.Retry = a.retryFitted(t, vd)
 	}
 }
 

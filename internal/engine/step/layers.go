@@ -98,7 +98,7 @@ func (l *layerTrainer) update(t *Task, s *State, a *Attempt, vd *Verdict, mean G
 	t.weighShortUpdate(s, a, mean)
 	l.stepping.apply(t, s, a, mean.Dense, parallel)
 	t.updateTables(s, a, mean.Tables, parallel)
-	exact.Commit(s.TrainExps, vd.scalar)
+	commitGrids(s.TrainExps, vd.scalar, t.slacksOf(Update).scalar)
 }
 
 func (*layerTrainer) test(t *Task, s *State, a *Attempt, vd *Verdict, _ Gradient, _ ParallelFor) *Evaluation {

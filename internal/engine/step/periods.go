@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/pages"
@@ -153,9 +152,7 @@ func (t *Task) beginPeriod(s *State, a *Attempt, vd *Verdict, parallel ParallelF
 	s.allocatePeriodStart()
 	copyVectors(parallel, s.periodStart, s.learned())
 	s.Periods = append(slices.Clone(s.Periods[max(0, len(s.Periods)-keptPeriods+1):]), scored)
-	if !vd.Skip {
-		exact.Commit(s.EvalExps, vd.scalar)
-	}
+	t.commitExponents(s, vd)
 	s.setNext(Update)
 }
 

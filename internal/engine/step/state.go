@@ -73,7 +73,7 @@ type Meta struct {
 	GradExps   []int16         `json:"grad_exponents"`           // of the grid of each tensor's gradient
 	TrainExps  []int16         `json:"train_exponents"`          // of the grids of loss and metrics in updates
 	EvalExps   []int16         `json:"evaluation_exponents"`     // likewise in evaluations
-	Repeats    uint64          `json:"repeated_attempts"`        // state changes retried with larger exponents
+	Repeats    uint64          `json:"repeated_attempts"`        // state changes retried with other exponents
 	Skipped    uint64          `json:"skipped_updates"`          // steps without an update, because the gradient was not finite
 	Inherited  uint64          `json:"inherited_steps,omitzero"` // in a fork, steps of earlier runs accumulated in the optimizer state
 	Running    []report.Number `json:"epoch_sums"`               // sums of loss and metrics, this epoch so far

@@ -134,6 +134,6 @@ func (t *Task) validated(s *State, a *Attempt, vd *Verdict) *Evaluation {
 // commitExponents adapts the grids of evaluations to what one has seen.
 func (t *Task) commitExponents(s *State, vd *Verdict) {
 	if !vd.Skip {
-		exact.Commit(s.EvalExps, vd.scalar)
+		commitGrids(s.EvalExps, vd.scalar, t.slacksOf(Evaluate).scalar)
 	}
 }

@@ -119,7 +119,7 @@ AT           CHANGE                          NOTICED AFTER  NEXT STEP AFTER  REC
 failures     2, which delayed the run by 40 ms (0.1 % of its time)
 pauses       1, 59.92 s in total, with no nodes or fewer than min_nodes running
 steps        6, usually 10 ms apart; 2 state changes recomputed after failures
-retries      1 with larger exponents, 1 for results that were not finite, 1 for sums that did not match
+retries      1 with other exponents, 1 for results that were not finite, 1 for sums that did not match
 shares       changed 2 times; computed in total: a 62 %, b 38 %
 checkpoints  1
 

@@ -36,6 +36,9 @@ type Traced struct {
 	Epochs   int
 	More     string // further lines of the job file
 
+	// Spike is 0, or the factor of every fifth gradient. The elements of all gradients are then clipped.
+	Spike float64
+
 	// Edit may change the program before it is encoded.
 	Edit func(*program.File)
 }

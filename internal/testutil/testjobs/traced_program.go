@@ -68,6 +68,9 @@ func (tr Traced) Step(kind program.Kind, samples int, further ...program.Shape) 
 
 	var pooled []program.Value
 	if kind == program.Train {
+		if tr.Spike != 0 {
+			errors = b.spiked(errors, state[iterationsVariable], tr.Spike)
+		}
 		gradient := b.times(b.product(x, errors, 0), 1/float64(samples*tr.features()*max(1, tr.Pooled)))
 		if tr.Pooled > 0 {
 			pooled = append(pooled, gradient)
@@ -77,6 +80,9 @@ func (tr Traced) Step(kind program.Kind, samples int, further ...program.Shape) 
 			errors = b.Apply(program.Subtract, b.product(x, ahead, 1), b.oneHot(labels))
 			gradient = b.times(b.product(x, errors, 0), 1/float64(samples*tr.features()*tr.Pooled))
 			pooled = append(pooled, gradient)
+		}
+		if tr.Spike != 0 {
+			gradient = b.clipped(gradient, 0.125)
 		}
 		velocity := b.Apply(program.Add, b.times(state[velocityVariable], 0.5), gradient)
 		change := b.Apply(program.Multiply, velocity, b.Broadcast(state[rateVariable], b.Shape(velocity).Dims))
@@ -105,6 +111,19 @@ func (b *stepBuilder) times(x program.Value, factor float64) program.Value {
 func (b *stepBuilder) product(x, y program.Value, axis int) program.Value {
 	axes := &program.DotAxes{LeftSum: []int{axis}, RightSum: []int{0}}
 	return b.Op(program.Op{Code: program.Dot, Args: []program.Value{x, y}, Dot: axes})
+}
+
+// spiked multiplies x by a factor in the second of every five iterations.
+func (b *stepBuilder) spiked(x, iterations program.Value, factor float64) program.Value {
+	phase := b.Apply(program.Remainder, iterations, b.Scalar(program.Int64, 5))
+	isSpike := b.Apply(program.Equal, phase, b.Scalar(program.Int64, 1))
+	return b.Apply(program.Select, b.Broadcast(isSpike, b.Shape(x).Dims), b.times(x, factor), x)
+}
+
+// clipped limits the magnitude of each element.
+func (b *stepBuilder) clipped(x program.Value, limit float64) program.Value {
+	x = b.Apply(program.Minimum, x, b.Full(b.Shape(x), limit))
+	return b.Apply(program.Maximum, x, b.Full(b.Shape(x), -limit))
 }
 
 // noisy adds uniform noise of up to 1/8.
