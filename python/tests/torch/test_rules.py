@@ -12,6 +12,8 @@ import torch
 from dlnode.torch import TranslationError
 from dlnode.torch._rules._table import NOISE, RULES
 from dlnode.torch._rules._views import VIEWS
+from dlnode.torch._trace._functions import Functions, recording
+from dlnode.torch._trace._recorder import Recorder
 from rule_examples import (
     TABLE,
     Computed,
@@ -118,6 +120,16 @@ def test_random_numbers_have_the_distributions_of_pytorch() -> None:
         return ", ".join(computed.failures)
 
     require_none("random", fault_of, in_pytorch)
+
+
+@pytest.mark.parametrize("example", examples_of("random"), ids=lambda example: str(example.number))
+def test_a_recording_draws_the_numbers_of_pytorch(example: Example) -> None:
+    """Only then can it be compared with the plain step."""
+    recorder = Recorder(lambda tensor: range(tensor.ndim))
+    given = Inputs(example, SEED, 0, recorder.paused)
+    with recording(Functions(recorder)):
+        drawn = given.results()
+    torch.testing.assert_close(drawn, Inputs(example, SEED, 0).results())
 
 
 @pytest.mark.parametrize("example", examples_of("refused"), ids=lambda example: example.text)

@@ -53,6 +53,14 @@ def _pdist(input: Tensor, p: float = 2) -> Tensor:
     return torch.linalg.vector_norm(input[first] - input[second], p, dim=1)
 
 
+def _native_dropout(input: Tensor, p: float, train: bool | None) -> tuple[Tensor, Tensor]:
+    """PyTorch's decomposition would draw other numbers than its kernel."""
+    if train is False:
+        return input.clone(), torch.ones_like(input, dtype=torch.bool)
+    is_kept = torch.empty_like(input, dtype=torch.bool, memory_format=torch.contiguous_format).bernoulli_(1 - p)
+    return input * is_kept * (0 if p == 1 else 1 / (1 - p)), is_kept
+
+
 def _stft(x: Tensor, n_fft: int, **options: Any) -> Tensor:
     """PyTorch finds the frames by their addresses, which would hide that each belongs to one sample."""
     window, width = options["window"], options["win_length"] or n_fft
@@ -135,12 +143,13 @@ def _softshrink(input: Tensor, lambd: float = 0.5) -> Tensor:
     return torch.where(input.abs() > lambd, input - input.sign() * lambd, input * 0)
 
 
-COMPOSITES: dict[Any, Callable[..., Tensor]] = {
+COMPOSITES: dict[Any, Callable[..., Any]] = {
     functional.bilinear: _bilinear,
     functional.embedding_bag: _embedding_bag,
     functional.grid_sample: _grid_sample,
     functional.pdist: _pdist,
     functional.softshrink: _softshrink,
+    torch.native_dropout: _native_dropout,
     torch.stft: _stft,
     Tensor.stft: _stft,
 }
