@@ -50,6 +50,7 @@ def rows(x: Tensor, labels: Tensor, mask: Tensor) -> Any:
         torch.cat([y, x[~mask] * 2, x[:1]]).square().mean(),
         functional.binary_cross_entropy_with_logits(y, (y > 0).float(), pos_weight=torch.arange(1.0, 4)),
         functional.cross_entropy(y, y.detach().softmax(1)) + y[classes > 0].mean(),
+        functional.cross_entropy(y, classes.to(torch.uint8)),
     )
 
 

@@ -241,7 +241,7 @@ class _Call:
             return self._for_rows(integer_filler=0 if self.name == "gather" else 1)
         has_indices = dims and self.name in ("max", "min", "median")
         order = self.args[1] if len(self.args) > 1 else self.options.get("p", self.options.get("ord", 2))
-        self._require(not has_indices, "norm" not in self.name or order == "fro" or order != "nuc" and order > 0)
+        self._require(not has_indices, "norm" not in self.name or order in ("fro", None) or order != "nuc" and order > 0)
         if self.name in ("max", "min", "amax", "amin"):
             _private.assert_later(self.x.mask.any(), f"{self.name} gets a selection without elements")
         if self.name in _NEUTRAL:
@@ -258,7 +258,8 @@ class _Call:
         return torch.where(variance == 0, 0, torch.where(variance == 0, 1, variance).sqrt())  # with a gradient of 0
 
     def _variance(self, axes: list[int], count: Tensor) -> Tensor:
-        correction = self.options.get("correction", int(self.options.get("unbiased", True)))
+        correction = self.options.get("correction")
+        correction = int(self.options.get("unbiased", True)) if correction is None else correction
         filled = self.x.filled(0)
         deviations = self.x.with_rows(filled - filled.sum(axes, keepdim=True) / count.clamp(min=1)).filled(0)
         return deviations.square().sum(axes, self.options.get("keepdim", False)) / (count - correction).clamp(min=0)
@@ -280,7 +281,7 @@ class _Call:
         has_classes = self.function in _CLASSIFYING and not target.rows.is_floating_point()
         self._require(target.ndim == x.ndim - has_classes, x.ndim > (self.function in _CLASSIFYING))
         if has_classes:  # its mean has weights
-            classes = target.filled(options.get("ignore_index", -100))
+            classes = target.long().filled(options.get("ignore_index", -100))
             losses = self.function(x.filled(1), classes, reduction=reduction, **options)
             return x.with_rows(losses) if reduction == "none" else losses
         has_relative_weights = self.function in (functional.mse_loss, functional.l1_loss, functional.huber_loss)
