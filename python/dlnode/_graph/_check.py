@@ -3,7 +3,7 @@
 import functools
 import math
 import statistics
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -32,8 +32,8 @@ _NEGLIGIBLE_SHARE = 1e-5  # the second comparison takes a smaller part to have t
 
 # Rounding alone may decide a result, such as an accuracy at a tie, or the gradient of a bias before a normalization.
 # The framework shows that itself, when its weights are disturbed by a few units in the last place.
-_DISTURBANCE = 1e-6
-_DISTURBED_PAIRS = 2
+DISTURBANCE = 1e-6
+DISTURBED_PAIRS = 2
 _TIMES_DISTURBED = 5  # an error counts only if it exceeds this multiple of the effect
 
 # If that also moves a gradient by a good part of itself, its terms cancel, and it is nothing but rounding. Sums in
@@ -118,8 +118,7 @@ class Reference:
         tolerances = _TOLERANCES | {"gradients": gradient_tolerance(errors["gradients"].values())}
         suspects = [(group, name) for group in errors for name in errors[group]]
         suspects = [(group, name) for group, name in suspects if not errors[group][name] <= tolerances[group]]
-        for state in self._disturbed_states() if suspects else ():
-            disturbed = self.run(state)
+        for disturbed in self.disturbed_outcomes() if suspects else ():
             effects = self.errors(disturbed)
             suspects = [(group, name) for group, name in suspects if not self._is_noise(name, disturbed, got)]
             suspects = [(g, name) for g, name in suspects if not _explains(effects[g][name], errors[g][name])]
@@ -138,20 +137,21 @@ class Reference:
         is_small = relative_error(got.logs[name], wanted, self._whole_gradient) < _LARGEST_NOISE
         return is_small and relative_error(disturbed.logs[name], wanted, norm(wanted)) > _NOISE
 
-    def _disturbed_states(self) -> Iterator[Arrays]:
-        """Yield pairs with opposite changes, so that a value at a kink crosses it in one of them."""
+    def disturbed_outcomes(self) -> Iterator[Outcome]:
+        """Yield those for pairs of states with opposite changes, so that a value at a kink crosses it in one of them."""
         generator = np.random.default_rng(0)
         names = [entry.name for entry in self.entries if entry.role in WEIGHT_ROLES and entry.dtype == "float32"]
-        for _ in range(_DISTURBED_PAIRS):
+        for _ in range(DISTURBED_PAIRS):
             changes = {name: _disturbance(generator, self.before[name]) for name in names}
             for sign in 1, -1:
-                yield self.before | {name: self.before[name] + sign * change for name, change in changes.items()}
+                yield self.run(self.before | {name: self.before[name] + sign * x for name, x in changes.items()})
 
     def _describe(self, group: str, name: str) -> str:
         if group == "logs":
             return f"the log {name}"
-        labels: Mapping[str, str] = {entry.name: f"{entry.label} ({entry.name})" for entry in self.entries}
-        variable = labels[name.removeprefix(GRADIENT)]
+        name = name.removeprefix(GRADIENT)
+        label = next((entry.label for entry in self.entries if entry.name == name), name)
+        variable = name if label == name else f"{label} ({name})"
         return f"the next value of {variable}" if group == "state" else f"the gradient of {variable}"
 
 
@@ -169,4 +169,4 @@ def _explains(effect: float, error: float) -> bool:
 def _disturbance(generator: np.random.Generator, weight: np.ndarray) -> np.ndarray:
     """Return a relative change of each element, or an absolute one for a weight of zeros, such as a new bias."""
     sizes = np.nan_to_num(weight, posinf=0, neginf=0) if weight.any() else 1
-    return np.asarray(_DISTURBANCE * sizes * generator.uniform(-2, 2, weight.shape), "float32")
+    return np.asarray(DISTURBANCE * sizes * generator.uniform(-2, 2, weight.shape), "float32")

@@ -11,10 +11,14 @@ Python traces the step, and Go computes it:
     _cluster                  the API
     _cuda/                    what lets a script for CUDA run with and without a card
     _call                     one call: feeds its batches, and yields their results
-      _updates                  reads the batches ahead; _nests takes them apart
+      _source                   reads the batches ahead, and keeps those that a loop leaves; _nests takes them apart
+      _sharing, _names          what the source shares with the loop, so that it must not be ahead
+      _updates                  groups the batches, and decides which gradients the nodes keep
       _trace/                   a step as a program, and what it does in Python
       _rules/                   PyTorch's operators in the format of programs
       _objects, _tripwire       what the loop's body and the source may do to the model meanwhile
+      _turns                    when a signal handler or a thread may use it
+      _lost                     what stands for a gradient that the nodes have not kept
       _jobs, _nodes             the run that computes a call; its feed, results and states
       _journal                  what a restarted script needs to resume a call
 

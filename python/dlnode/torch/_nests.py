@@ -1,11 +1,15 @@
 """Batches and results as nests: tuples, lists, dictionaries and objects, with tensors and other values as leaves."""
 
 import copy
+import types
+import weakref
 from collections.abc import Callable
 from typing import Any
 
 import numpy as np
 import torch
+
+_WITHOUT_DATA = torch.Tensor, np.ndarray, torch.nn.Module, type, types.FunctionType, types.MethodType, types.ModuleType
 
 
 def map_leaves(function: Callable[[Any], Any], nest: Any, structure: list[Any] | None = None) -> Any:
@@ -13,10 +17,17 @@ def map_leaves(function: Callable[[Any], Any], nest: Any, structure: list[Any] |
 
     A list of texts, as a DataLoader makes of file names, is one leaf.
     """
+    return _mapped(function, nest, structure, {})
+
+
+def _mapped(function: Callable[[Any], Any], nest: Any, structure: list[Any] | None, copies: dict[int, Any]) -> Any:
+    """`copies` has those of the objects around a part, by their ids, since that part may refer to them weakly."""
 
     def inner(part: Any) -> Any:
-        return map_leaves(function, part, structure)
+        return _mapped(function, part, structure, copies)
 
+    if type(nest) is weakref.ref and id(nest()) in copies:
+        return weakref.ref(copies[id(nest())])
     is_sequence = isinstance(nest, (tuple, list))
     if isinstance(nest, torch.Size) or is_sequence and nest and all(isinstance(item, str) for item in nest):
         return function(nest)
@@ -28,7 +39,7 @@ def map_leaves(function: Callable[[Any], Any], nest: Any, structure: list[Any] |
     if is_sequence:
         items = list(map(inner, nest))
         return type(nest)(*items) if hasattr(nest, "_make") else type(nest)(items)
-    rebuilt = copy.copy(nest)
+    rebuilt = copies[id(nest)] = copy.copy(nest)
     for key, part in members.items():
         (rebuilt if members is nest else vars(rebuilt))[key] = inner(part)
     return rebuilt
@@ -36,7 +47,7 @@ def map_leaves(function: Callable[[Any], Any], nest: Any, structure: list[Any] |
 
 def _attributes(thing: Any) -> dict[str, Any] | None:
     """Return those of an object that holds data, such as a dataclass or the BatchEncoding of Transformers."""
-    if isinstance(thing, (torch.Tensor, np.ndarray)) or callable(thing) or not _has_tensor(thing, depth=3):
+    if isinstance(thing, _WITHOUT_DATA) or not _has_tensor(thing, depth=3):
         return None
     return dict(vars(thing))
 

@@ -1,23 +1,26 @@
 """Keeps the user's objects truthful during a call, in which the nodes and the tracer are ahead of the loop.
 
-The tensors that the step changes are out of date, so a tripwire guards them. If the loop's body uses one, all get the
-values of its batch first. If the source of the batches uses one, that is refused. So is any change that the body makes
-to what the step reads.
+The tensors that the step changes are out of date, so a tripwire guards them. If the loop's body, a signal handler or a
+thread uses one, all get the values of the last result first. If the source of the batches uses one, that is refused.
+So is any change that the body makes to what the step uses.
 """
 
 import contextlib
 import threading
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from typing import NamedTuple
 
 import torch
 
-from dlnode._refusals import TranslationError, require
+from dlnode._refusals import TranslationError
+from dlnode.torch import _lost, _private
 from dlnode.torch._trace._code import users_line
-from dlnode.torch._trace._reach import Snapshot
+from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._steps import Trace, Variable
-from dlnode.torch._trace._tracer import Experience, Tracer
-from dlnode.torch._trace._watch import Moment, Watch
+from dlnode.torch._trace._tracer import Tracer
+from dlnode.torch._trace._watch import Moment, Watch, repeat
 from dlnode.torch._tripwire import Tripwire
+from dlnode.torch._turns import Turns
 
 Values = Mapping[Variable, torch.Tensor]
 
@@ -27,25 +30,43 @@ _ELSEWHERE = (
 )
 
 
+class Shown(NamedTuple):
+    """The state that goes with a result."""
+
+    moment: Moment
+    lacking: frozenset[Variable]  # whose values the nodes do not keep
+
+
 class Objects:
-    """`fetch` returns the values after the batch whose result the loop has."""
+    """`fetch` returns the values after the last result. `set_free` lets the body change numbers, if no step uses them."""
 
     tracer: Tracer
 
-    def __init__(self, experience: Experience, is_training: bool, fetch: Callable[[], Values]) -> None:
-        self.experience, self.is_training, self.fetch = experience, is_training, fetch
-        self.tripwire = Tripwire(self._on_use)
-        self.is_loaded = False  # whether the tensors have the values that the body may see
-        self._shown: tuple[Moment, frozenset[Variable]] | None = None  # to the body, with the variables that it lacks
+    def __init__(
+        self, is_training: bool, fetch: Callable[[], Values], set_free: Callable[[Collection[str]], bool]
+    ) -> None:
+        self.is_training, self.fetch, self.set_free = is_training, fetch, set_free
+        self.turns = Turns(self._visiting)
+        self.tripwire = Tripwire(self._on_use, self.turns.using)
+        self.is_loaded = False  # whether the tensors have the values of the last result
+        self._last: Shown | None = None
+        self._watched: Moment | None = None  # what Python has while the body or a handler runs
         self._loaded: Values = {}
         self._touched: dict[Variable, None] = {}  # by the running code of the user
         self._guarded: Trace | None = None  # the latest trace whose tensors the tripwire has
         self._knows_aliases = False
         self._failure: BaseException | None = None  # that the next use of a tensor raises
-        self._thread = threading.get_ident()
-        self._is_reading = False
+        self._reader: int | None = None  # the thread that runs the source
 
-    def _arm(self) -> None:
+    @property
+    def is_in_body(self) -> bool:
+        return self._watched is not None
+
+    @property
+    def last(self) -> Shown:
+        return self._last or Shown(self.tracer.first_moment, frozenset())
+
+    def arm(self) -> None:
         tracer = self.tracer
         if tracer.traces and tracer.traces[-1] is not self._guarded:
             self._guarded, variables = tracer.traces[-1], tracer.variables.all.values()
@@ -67,58 +88,108 @@ class Objects:
         if self._failure:
             self.tripwire.disarm()
             raise self._failure
-        is_stale = self.is_training and variable in self.tracer.variables.written
-        if is_stale and (self._is_reading or threading.get_ident() != self._thread):
-            who = "the source of the batches" if self._is_reading else "another thread"
-            cause = f"{who} uses {variable.path}, which the nodes are changing"
+        is_written = variable in self.tracer.variables.written
+        if is_written and self.is_training and self._reader == threading.get_ident() and not self._watched:
+            cause = f"the source of the batches uses {variable.path}, which the nodes are changing"
             raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step, or between two calls of train")
-        if self._shown and is_stale:
-            if variable.is_gradient and variable in self._shown[1]:
-                parameter = variable.path.removesuffix(".grad")
-                cause = f"the loop uses the gradient of {parameter}, which the nodes do not keep"
-                raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step, which may return its norm")
-            self.load_shown()
+        if variable in self._unkept(self.last.lacking):
+            raise TranslationError(_lost.refusal(_lost.describe(variable.path)))
+        if is_written and self.is_training:
+            self._load_last()
         self._touched[variable] = None
+
+    def _unkept(self, lacking: frozenset[Variable]) -> set[Variable]:
+        """The others are constants that an evaluation leaves, such as the tables of a cache."""
+        return {variable for variable in lacking if variable.is_gradient or variable in self.tracer.of_batches}
 
     # The user's code
 
     @contextlib.contextmanager
     def reading(self) -> Iterator[None]:
         """Surround the code of the source."""
-        self._arm()
-        self._is_reading = True
+        self.arm()
+        self._reader = threading.get_ident()
         try:
-            yield
+            with self.turns.given():
+                yield
         finally:
-            self._is_reading = False
+            self._reader = None
         if changed := self._changed_tensors(self.tracer.snapshot):
             raise TranslationError(f"the source of the batches changes {changed[0]}. Let the batch bring that value")
 
-    def show(self, moment: Moment, dropped: frozenset[Variable], present: Moment) -> None:
-        """Prepare for the body of the loop."""
-        moment.restore(present.watch)
-        self._shown, self.is_loaded = (moment, dropped), False
-        self._arm()
+    @contextlib.contextmanager
+    def _visiting(self) -> Iterator[None]:
+        """Surround a signal handler. Outside of the body, it gets the same state as the last body."""
+        if self._watched or not self.tracer.traces:
+            yield
+            return
+        present = self.tracer.moment()
+        unfinished = present.changes()  # of the source
+        self._show(None)
+        try:
+            yield
+            self._require_no_changes("a signal handler")
+        finally:
+            self._watched = None
+            present.restore()
+            repeat(unfinished)
+            self.arm()
 
-    def load_shown(self) -> None:
-        """Give the tensors their values after the batch that the body has, unless they have these.
+    def begin_body(self, shown: Shown, present: Moment) -> None:
+        self._last = shown
+        self._show(present)
 
-        The gradients that the nodes do not keep stay guarded, since the eager loop would show them.
-        """
-        if self._shown and not self.is_loaded:
-            (moment, dropped), self._loaded = self._shown, self.fetch()
-            gradients = {variable for variable in dropped if variable.is_gradient}
-            self.load(self._loaded, moment.watch.snapshot, dropped, spared=gradients)
-            self.tripwire.arm(gradients)
-            self.is_loaded, self._knows_aliases = True, False
+    def _show(self, present: Moment | None) -> None:
+        self._watched, self.is_loaded = self.tracer.show(self.last.moment, present), False
+        self.arm()
 
-    def leave_loaded(self) -> None:
-        """Let the tensors stay as a body has left them, which has used them and then left the loop."""
-        assert self._shown, "a body has run"
-        moment, dropped = self._shown
-        for variable in dropped:
-            if variable.is_gradient and variable.tensor_in(moment.watch.snapshot) is not None:
-                self._remove(variable, moment.watch.snapshot)
+    def end_body(self, present: Moment) -> None:
+        """Return to the tracer's state. Raise TranslationError if the body has changed what the step uses."""
+        assert self._watched, "a body has run"
+        watch = self._watched.watch
+        is_current = self._require_no_changes("the body of the loop", present)
+        self._watched = None
+        present.restore(watch if is_current else None)
+
+    def _require_no_changes(self, who: str, present: Moment | None = None) -> bool:
+        """Report whether Python has assigned nothing but lifted numbers since `_show`."""
+        assert self._watched, "something is shown"
+        moment, watch = self._watched, self._watched.watch
+        stepped, numbers = moment.stepped_schedulers(), moment.changed_numbers()
+        others, is_current = self._changed_tensors(watch.snapshot), watch.is_current()
+        if not is_current:
+            now, described, replaced = self.tracer.changes(watch)
+            for path in *described, *replaced:
+                places = [snapshot.places.get(path) for snapshot in (watch.snapshot, now)]
+                is_number = all(place and place.is_assignable and numbers_in(place.value) for place in places)
+                (numbers if is_number else others).append(path)
+        if numbers and present and not stepped and not others:
+            changes = moment.changes()
+            is_free = self.set_free(numbers)  # which returns to the tracer's state
+            moment.restore()
+            repeat(changes)
+            if is_free:
+                return False
+        if changed := [*stepped, *others, *numbers]:
+            remedy = _ELSEWHERE if others and not stepped else "Do that in the step, or where the batches are made"
+            cause = f"{who} changes {changed[0]}, but the nodes have passed its batch"
+            raise TranslationError(f"{users_line().quoted}: {cause}. {remedy}")
+        return is_current
+
+    def _changed_tensors(self, snapshot: Snapshot) -> list[str]:
+        """Return the paths of the variables that the user's code has written. All count as out of date again."""
+        touched, self._touched = self._touched, {}
+        variables, lacking = self.tracer.variables, self.last.lacking
+        if self.is_loaded:
+            candidates = [variable for variable in variables.all.values() if variable not in lacking]
+        else:
+            candidates = [variable for variable in touched if variable not in variables.written]
+        if candidates:
+            self.tripwire.disarm()
+        changed = [v.path for v in candidates if _differs(v.tensor_in(snapshot), self._loaded.get(v, v.value))]
+        if not changed:
+            self.is_loaded, self._loaded = False, {}
+        return changed
 
     def require_unchanged(self) -> None:
         """Refuse changes that no tripwire notices, since they go through NumPy."""
@@ -131,62 +202,40 @@ class Objects:
             cause = f"{changed[0]} has changed during the call, but the nodes have computed with its first values"
             raise TranslationError(f"{users_line().quoted}: {cause}. Let the batch bring it")
 
-    def end_body(self, present: Moment) -> None:
-        """Return to the tracer's state. Raise TranslationError if the body has changed what the step reads."""
-        assert self._shown, "a body has run"
-        (moment, dropped), watch = self._shown, self._shown[0].watch
-        numbers, changed = moment.changed_numbers(), self._changed_tensors(watch.snapshot)
-        is_current = watch.is_current()
-        if not is_current:
-            _, described, replaced = self.tracer.changes(watch)
-            removed = {variable.path for variable in dropped} if self.is_loaded else ()
-            changed += (path for path in [*described, *replaced] if path not in removed)
-        if numbers or changed:
-            remedy = "Do that in the step, or where the batches are made" if numbers else _ELSEWHERE
-            cause = f"the body of the loop changes {[*numbers, *changed][0]}, but the nodes have passed its batch"
-            raise TranslationError(f"{users_line().quoted}: {cause}. {remedy}")
-        self._shown, self._loaded = None, {}
-        present.restore(watch if is_current else None)
-
-    def _changed_tensors(self, snapshot: Snapshot) -> list[str]:
-        """Return the paths of the variables that the user's code has written."""
-        touched, self._touched = self._touched, {}
-        is_loaded, dropped = self.is_loaded and self._shown, self._shown[1] if self._shown else ()
-        variables = [v for v in (self.tracer.variables.all.values() if is_loaded else touched) if v not in dropped]
-        if variables:
-            self.tripwire.disarm()
-        if not is_loaded:
-            variables = [variable for variable in variables if variable not in self.tracer.variables.written]
-        return [v.path for v in variables if _differs(v.tensor_in(snapshot), self._loaded.get(v, v.value))]
-
     # Loading
 
-    def load(
-        self, values: Values, snapshot: Snapshot, dropped: frozenset[Variable], spared: Container[Variable] = ()
-    ) -> None:
+    def _load_last(self) -> None:
+        """Give the tensors their values after the last result, unless they have these. Those without any stay guarded."""
+        if not self.is_loaded:
+            self._loaded = self.fetch()
+            self.load(self._loaded, self.last)
+            self.tripwire.arm(self._unkept(self.last.lacking))
+            self.is_loaded, self._knows_aliases = True, False
+
+    def load(self, values: Values, shown: Shown) -> None:
         """Give each tensor that a trace has written its value, which by default is that before the running epoch."""
         self.tripwire.disarm()
-        for variable in self.tracer.variables.written:
-            tensor, value = variable.tensor_in(snapshot), values.get(variable, variable.value)
-            if tensor is None or variable in spared:
-                continue
-            if variable not in dropped and value is not None:
+        for variable in self.tracer.variables.written - shown.lacking:
+            tensor, value = variable.tensor_in(shown.moment.watch.snapshot), values.get(variable, variable.value)
+            if tensor is not None and value is not None:
                 _assign(tensor, value)
-            elif variable in dropped and (variable.is_gradient or variable in self.tracer.of_batches):
-                self._remove(variable, snapshot)
 
-    def _remove(self, variable: Variable, snapshot: Snapshot) -> None:
-        place = snapshot.places[variable.path]
-        require(place.is_assignable, f"the step leaves activations in {variable.path}. Remove that")
-        place.set(None)
-        if not variable.is_gradient:
-            self.experience.warn_once(f"the nodes do not keep the activations in {variable.path}, which is None now")
+    def release(self, shown: Shown, lost: Collection[str]) -> None:
+        """End the call. The tensors that lack their values, and those at some paths, then refuse any use themselves."""
+        self.tripwire.disarm()
+        snapshot = shown.moment.watch.snapshot
+        tensors = {variable.path: variable.tensor_in(snapshot) for variable in self._unkept(shown.lacking)}
+        for path, tensor in (tensors | {path: snapshot.tensors.get(path) for path in lost}).items():
+            if tensor is not None:
+                _lost.lose(tensor, path)
+        self._watched = None
 
 
 def _differs(tensor: torch.Tensor | None, value: torch.Tensor | None) -> bool:
     if tensor is None or value is None:
         return False
-    tensor = tensor.detach().cpu()
+    with _private.ignoring_subclasses():
+        tensor = tensor.detach().cpu()
     if torch.equal(tensor, value):
         return False
     return not torch.allclose(tensor, value.to(tensor.dtype), 0, 0, equal_nan=True)
@@ -194,6 +243,7 @@ def _differs(tensor: torch.Tensor | None, value: torch.Tensor | None) -> bool:
 
 def _assign(tensor: torch.Tensor, value: torch.Tensor) -> None:
     """Write in place, so that all aliases get the value."""
+    _lost.find(tensor)
     if 0 in tensor.stride() or tensor.is_inference():
         tensor.data = value.to(tensor.device, tensor.dtype, copy=True)
     else:

@@ -4,7 +4,7 @@ import contextlib
 import functools
 import importlib
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Any, NamedTuple
 
 import torch
@@ -20,13 +20,16 @@ WITHOUT_OVERRIDES = torch._C._disabled_torch_function_impl  # as the __torch_fun
 MODULE_MEMBERS = "_parameters", "_buffers", "_modules"  # the dictionaries whose items a module shows as attributes
 LAST_RATES = "_last_lr"  # the list that get_last_lr of a scheduler returns
 SCHEDULER_COUNTERS = "last_epoch", "_step_count"
+TENSOR_HOOKS = "_backward_hooks", "_post_accumulate_grad_hooks"
 HAS_STEPPED = "_opt_called"  # an attribute of an optimizer
 PARSE_TO = "_parse_to"  # the function that reads the arguments of Module.to
 
 
-def ignoring_subclasses() -> Any:
-    """Return a context manager in which no subclass of Tensor overrides functions."""
-    return torch._C.DisableTorchFunctionSubclass()
+@contextlib.contextmanager
+def ignoring_subclasses() -> Iterator[None]:
+    """Let no subclass of Tensor override functions."""
+    with torch._C.DisableTorchFunctionSubclass():
+        yield
 
 
 def without_function_modes() -> Any:
@@ -112,9 +115,27 @@ def sparse_parts(matrix: torch.Tensor) -> tuple[torch.Tensor, torch.Tensor]:
     return matrix._indices(), matrix._values()
 
 
-def count_hooks(tensor: Any) -> int:
-    """Return the number of the functions that the backward pass calls for a tensor."""
-    return len(tensor._backward_hooks or ()) + len(tensor._post_accumulate_grad_hooks or ())
+def global_hooks() -> dict[str, Any]:
+    """Return the dictionaries with the hooks for all modules and for all optimizers."""
+    modules = sys.modules["torch.nn.modules.module"], sys.modules["torch.optim.optimizer"]
+    members = (pair for module in modules for pair in vars(module).items())
+    return {name: member for name, member in members if name.startswith("_global_") and name.endswith("_hooks")}
+
+
+def only_compares_types(name: str) -> bool:
+    """Report whether a function is the one by which a module decides how to move a tensor."""
+    return name == "_has_compatible_shallow_copy_type"
+
+
+def version_of(tensor: torch.Tensor) -> int:
+    """Return a number that grows with each write in place."""
+    return 0 if tensor.is_inference() else int(tensor._version)
+
+
+def batches_read(iterator: Any) -> int | None:
+    """Return the position of the iterator of a DataLoader, which may restart it. Any other iterator has None."""
+    is_of_loader = isinstance(iterator, torch.utils.data.dataloader._BaseDataLoaderIter)
+    return int(iterator._num_yielded) if is_of_loader else None
 
 
 def is_convolution(module: Any) -> bool:
@@ -161,8 +182,44 @@ def mark_as_stepped(optimizers: list[Any]) -> None:
 
 
 def disabled(thing: Any) -> contextlib.AbstractContextManager[None]:
-    """Turn off an instance of autocast or GradScaler."""
+    """Turn off an instance of autocast."""
     return wrapped(thing, "_enabled", lambda _: False)
+
+
+@contextlib.contextmanager
+def scaling_with(unscale: Callable[..., None], update: Callable[..., None]) -> Iterator[None]:
+    """Replace the two kernels of GradScaler."""
+    with intercepted(torch, "_amp_foreach_non_finite_check_and_unscale_", unscale):
+        with intercepted(torch, "_amp_update_scale_", update):
+            yield
+
+
+@contextlib.contextmanager
+def without_fused_scaling(optimizers: list[Any]) -> Iterator[None]:
+    """Let GradScaler itself unscale the gradients of fused optimizers, and skip their steps."""
+    name = "_step_supports_amp_scaling"
+    with contextlib.ExitStack() as stack:
+        for optimizer in optimizers:
+            if vars(optimizer).get(name):
+                stack.enter_context(wrapped(optimizer, name, lambda _: False))
+        yield
+
+
+@contextlib.contextmanager
+def in_float32(halves: Collection[torch.dtype]) -> Iterator[None]:
+    """Ignore autocast and casts to some types, as a trace does."""
+
+    class WithoutCasts(DispatchMode):
+        def __torch_dispatch__(self, op: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
+            kwargs = kwargs or {}
+            return op(*args, **kwargs | {"dtype": torch.float32} if kwargs.get("dtype") in halves else kwargs)
+
+    def enter(original: Callable[..., Any], autocast: Any) -> Any:
+        with disabled(autocast):
+            return original(autocast)
+
+    with torch.autocast("cpu", enabled=False), intercepted(torch.autocast, "__enter__", enter), WithoutCasts():
+        yield
 
 
 def is_enabled(autocast: Any) -> bool:
@@ -170,11 +227,11 @@ def is_enabled(autocast: Any) -> bool:
 
 
 def as_if_compiling() -> contextlib.AbstractContextManager[None]:
-    """Let libraries such as Transformers skip the shortcuts that depend on values. PyTorch's own code needs none."""
+    """Let Transformers skip its shortcuts that depend on values. Any other code gets the truth."""
 
     def is_compiling(original: Callable[[], bool]) -> bool:
         caller = sys._getframe(2).f_globals.get("__name__", "")
-        return original() if caller.partition(".")[0] in ("torch", "torchvision") else True
+        return caller.partition(".")[0] == "transformers" or original()
 
     return intercepted(torch.compiler, "is_compiling", is_compiling)
 

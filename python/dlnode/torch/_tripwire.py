@@ -1,5 +1,6 @@
 """Notices when the user's code touches some tensors. Code that touches none of them runs at its full speed."""
 
+import contextlib
 import functools
 import gc
 import itertools
@@ -12,7 +13,7 @@ from dlnode.torch import _private
 from dlnode.torch._trace._tensors import tensors_in
 
 # These say nothing about the values of a tensor.
-_HARMLESS = {
+HARMLESS = {
     "shape", "dtype", "device", "layout", "ndim", "is_cuda", "is_leaf", "is_sparse", "requires_grad", "grad",
     "size", "dim", "numel", "nelement", "element_size", "is_floating_point", "is_complex", "__len__", "__hash__",
 }  # fmt: skip
@@ -20,13 +21,17 @@ _HARMLESS = {
 _armed: dict[int, tuple[torch.Tensor, Callable[[], None]]] = {}  # by id, with the function that gets each use
 
 
+def function_name(function: Any) -> str:
+    """Return that of a function or a property which `__torch_function__` has got."""
+    name: str = getattr(function, "__name__", "")
+    return getattr(function.__self__, "__name__", "") if name in ("__get__", "__set__") else name
+
+
 @functools.cache
 def _armed_class(plain: Any) -> type:
     def use(cls: Any, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
-        name = getattr(function, "__name__", "")
-        is_getter = name == "__get__"
-        name = getattr(function.__self__, "__name__", "") if name in ("__get__", "__set__") else name
-        if name not in _HARMLESS or name in ("requires_grad", "grad") and not is_getter:
+        name, is_getter = function_name(function), getattr(function, "__name__", "") == "__get__"
+        if name not in HARMLESS or name in ("requires_grad", "grad") and not is_getter:
             for tensor in tensors_in([*args, *(kwargs or {}).values()]):
                 _trip(tensor)
         with _private.ignoring_subclasses():
@@ -45,7 +50,6 @@ def _armed_class(plain: Any) -> type:
 def _trip(tensor: torch.Tensor) -> torch.Tensor:
     if armed := _armed.get(id(tensor)):
         armed[1]()
-        _disarm(tensor)
     return tensor
 
 
@@ -59,10 +63,10 @@ def _disarm(tensor: torch.Tensor) -> None:
 
 
 class Tripwire[T]:
-    """Calls `on_use` with the tag of a tensor, before any function first uses its values."""
+    """Calls `on_use` with the tag of a tensor, before any function first uses its values. `turn` surrounds that."""
 
-    def __init__(self, on_use: Callable[[T], None]) -> None:
-        self.on_use = on_use
+    def __init__(self, on_use: Callable[[T], None], turn: Callable[[], Any] = contextlib.nullcontext) -> None:
+        self.on_use, self.turn = on_use, turn
         self._tensors: dict[int, tuple[torch.Tensor, T]] = {}
         self._aliases: set[int] = set()  # the keys of those that `find_aliases` has added
         self.is_armed = False  # whether all of them are
@@ -95,11 +99,17 @@ class Tripwire[T]:
             return
         for key, (tensor, tag) in self._tensors.items():
             if key not in _armed and (only is None or tag in only):
-                _armed[key] = tensor, functools.partial(self._use, key, tag)
+                _armed[key] = tensor, functools.partial(self._on_trip, tensor, tag)
                 tensor.__class__ = _armed_class(tensor.__class__)
         self.is_armed = only is None
         if self.outer:
             self.outer.arm()
+
+    def _on_trip(self, tensor: torch.Tensor, tag: T) -> None:
+        with self.turn():
+            if id(tensor) in _armed:  # otherwise its state has been loaded while this thread waited
+                self._use(id(tensor), tag)
+                _disarm(tensor)
 
     def _use(self, key: int, tag: T) -> None:
         self.is_armed = False

@@ -1,18 +1,20 @@
-"""Reads the batches of a call ahead of the nodes, and groups them into updates."""
+"""Takes the batches of a call ahead of the nodes, and groups them into updates."""
 
 import collections
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any
 
-from dlnode._data._waits import Reminder
 from dlnode._refusals import TranslationError, require
+from dlnode.torch import _lost
+from dlnode.torch._sharing import IN_PIECES
+from dlnode.torch._source import Source
 from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._branches import Branches
 from dlnode.torch._trace._code import line_of
 from dlnode.torch._trace._generators import Seeds
 from dlnode.torch._trace._steps import Step, Variable
-from dlnode.torch._trace._tracer import Taken, Tracer
+from dlnode.torch._trace._tracer import Position, Taken, Tracer
 
 
 @dataclass
@@ -22,6 +24,7 @@ class Update:
     batches: list[Taken]
     first: int  # the number of its first batch within the call
     dropped: frozenset[Variable] = frozenset()  # that its steps write, and that the nodes need not keep
+    lacking: frozenset[Variable] = frozenset()  # those, and earlier ones that no step has replaced since
 
     @property
     def steps(self) -> list[Step]:
@@ -31,22 +34,31 @@ class Update:
     def bytes(self) -> int:
         return sum(tensor.nbytes for taken in self.batches for tensor in taken.batch.tensors)
 
+    @property
+    def end(self) -> int:
+        return self.first + len(self.batches)
+
+    def idle(self) -> Update:
+        """Return one that follows this one, and does nothing."""
+        last = self.batches[-1]
+        taken = Taken(last.batch, last.trace.idle(), [], last.end, last.end)
+        return Update([taken], self.end, frozenset(), self.lacking)
+
 
 class Updates:
     """An error of the source or of a trace ends the updates, and waits in `error` until those before it are done.
 
-    `reading` surrounds the code of the source.
+    `lost` has the paths of the tensors that earlier calls have dropped.
     """
 
-    def __init__(
-        self, tracer: Tracer, source: Iterable[Any], axis: int, is_training: bool, reading: Callable[[], Any]
-    ) -> None:
-        self.tracer, self.source, self.axis, self.is_training, self.reading = tracer, source, axis, is_training, reading
+    def __init__(self, tracer: Tracer, source: Source, is_training: bool, lost: Iterable[str]) -> None:
+        self.tracer, self.source, self.is_training = tracer, source, is_training
+        self.branches, self.seeds = Branches(tracer), Seeds()
         self.error: Exception | None = None
-        self.count = 0  # of the batches that were read
+        self.count = 0  # of the batches that were taken
         self.samples, self.seconds = 0, 0.0  # in these, and the time for them without that of the traces
-        self.seeds = Seeds()
-        self.reminder = Reminder()
+        self._lacking: frozenset[Variable] = frozenset()
+        self._lost = set(lost)
         self._ready: collections.deque[Update] = collections.deque()
         self._complete = self._with_dropped(self._grouped())
 
@@ -55,21 +67,43 @@ class Updates:
         """That of the call, once a step has drawn from the global generator."""
         return self.seeds.of_call
 
+    @property
+    def ready(self) -> list[Update]:
+        return list(self._ready)
+
     def peek(self, count: int) -> list[Update]:
-        """Return the next updates, of which there are fewer only at the end."""
-        while len(self._ready) < count and (update := next(self._complete, None)):
+        """Return the next updates. There are fewer only at the end, and if the source is read in step with the loop."""
+        while len(self._ready) < count and not (self._ready and self.source.is_in_step):
+            if not (update := next(self._complete, None)):
+                break
             self._ready.append(update)
         return list(self._ready)[:count]
 
     def pop(self) -> Update:
         return self._ready.popleft()
 
+    def rewind(self, position: Position, count: int, lacking: frozenset[Variable]) -> None:
+        """Take all batches again from the first one whose result the loop has not got."""
+        self.tracer.rewind(position)
+        self.source.rewind()
+        self.error, self.count, self._lacking = None, count, lacking
+        self._ready.clear()
+        self._complete = self._with_dropped(self._grouped())
+
     def _with_dropped(self, updates: Iterator[Update]) -> Iterator[Update]:
         """Only the next update shows which of the gradients and activations that one leaves will be read."""
         update = next(updates, None)
         while update:
-            following = next(updates, None)
             traces = {taken.trace for taken in update.batches}
+            unknown = frozenset(variable for trace in traces for variable in trace.reads if self._lacks(variable))
+            replaced = {variable for trace in traces for variable in (*trace.writes, *trace.overwritten)} - unknown
+            if missing := [v.path for trace in traces if unknown for v in trace.step(unknown).reads if v in unknown]:
+                cause = f"the step uses {_lost.describe(missing[0])} of an earlier batch, which the nodes do not keep"
+                line = line_of("", [], self.tracer.subject.step)
+                self.error = TranslationError(f"{line}: {cause}. Reset that first, as zero_grad does")
+                return
+            self._lost.difference_update(variable.path for variable in replaced if self._lost)
+            following = None if self.source.is_in_step else next(updates, None)
             if not self.is_training:
                 dropped = set().union(*(trace.writes for trace in traces))
             else:
@@ -77,9 +111,13 @@ class Updates:
                 unread = (self._without_unused_gradients(self.tracer.overwritten) | consumed) - self.tracer.read
                 dropped = set().union(*(trace.disposable for trace in traces))
                 dropped &= following.batches[0].trace.overwritten | unread if following else unread
-            update.dropped = frozenset(dropped)
+            update.dropped = unknown.union(dropped)  # a step may add to what is lost, if it uses the sum for nothing
+            update.lacking = self._lacking = update.dropped | self._lacking - replaced
             yield update
-            update = following
+            update = next(updates, None) if self.source.is_in_step else following
+
+    def _lacks(self, variable: Variable) -> bool:
+        return self.is_training and variable in self._lacking or variable.path in self._lost
 
     def _without_unused_gradients(self, variables: set[Variable]) -> set[Variable]:
         """If no step changes a parameter, then the code after the call may need its gradient for that."""
@@ -102,23 +140,36 @@ class Updates:
                     batches = []
         except Exception as error:
             self.error = error
+            return  # only the end of a call may cut an update short
         if batches:
             yield Update(batches, self.count - len(batches))
 
     def _taken(self) -> Iterator[Taken]:
-        tracer, items, end = self.tracer, self.reminder.watching("the call", self.source), object()
+        tracer, source = self.tracer, self.source
         while True:
             began, traced = time.monotonic(), tracer.seconds
-            with self.reading():
-                item = next(items, end)
-                if item is end:
-                    return
-                batch = Batch(item, self.axis)
-            taken = tracer.take(batch)
-            remedy = "Write x = x - mean in place of x -= mean"
-            is_kept = tracer.changes_batches and isinstance(self.source, (list, tuple))
-            require(not is_kept, f"the step changes a tensor of its batch in place, which the list keeps. {remedy}")
-            batch.keys = self.seeds.take(taken.trace.generators, self.count, tracer.snapshot.places)
+            batch, error, _ = source.next()
+            if error:
+                raise error
+            if not batch:
+                return
+            taken = self._take(batch)
+            if not source.sharing and (shared := source.find_sharing()) and not tracer.subject.pooling:
+                self._read_in_step(shared)
             self.samples += taken.trace.samples
             self.seconds += time.monotonic() - began - (tracer.seconds - traced)
             yield taken
+
+    def _take(self, batch: Batch) -> Taken:
+        tracer = self.tracer
+        taken = tracer.take(batch, self.branches.outcomes_for(self.count, self.source.upcoming))
+        remedy = "Write x = x - mean in place of x -= mean"
+        is_kept = tracer.changes_batches and isinstance(self.source.given, (list, tuple))
+        require(not is_kept, f"the step changes a tensor of its batch in place, which the list keeps. {remedy}")
+        taken.batch.keys = self.seeds.take(taken.trace.generators, self.count, tracer.snapshot.places)
+        return taken
+
+    def _read_in_step(self, shared: str) -> None:
+        self.source.is_in_step = True
+        cause = f"the loop shares {shared} with the source of its batches, so the nodes wait for each batch"
+        self.tracer.experience.say_once(f"{cause}. {IN_PIECES}, and use that only between the calls, to be faster")

@@ -1,6 +1,8 @@
 """What a step does, in PyTorch and in Python, is followed or refused."""
 
 import collections
+import copy
+import io
 import itertools
 import math
 import random
@@ -311,11 +313,17 @@ def test_activations_that_a_step_leaves() -> None:
         own.model.last, own.model.large = batch[0].mean(0), batch[0].repeat(1, 200)
         return own.step(batch)
 
-    with pytest.warns(DifferenceWarning, match="model.large"), Cluster() as cluster:
+    with Cluster() as cluster:
         list(cluster.train(step, batches()))
     assert_same(own.model.last, batches()[-1][0].mean(0))
-    assert own.model.large is None
-    assert all(parameter.grad is None for parameter in own.model.parameters())
+    with pytest.raises(TranslationError, match="test_steps.py.*the activations in own.model.large"):
+        own.model.large.sum()
+    with pytest.raises(TranslationError, match="test_steps.py.*the gradient of own.model.0.weight"):
+        nn.utils.clip_grad_norm_(own.model.parameters(), 1)
+    torch.save(copy.deepcopy(own.model).double().cpu(), io.BytesIO())
+    own.model.double().float()
+    own.optimizer.zero_grad(set_to_none=False)
+    assert not own.model[0].weight.grad.any()
 
 
 def test_selections_by_a_mask_may_end_in_sums_and_losses() -> None:
@@ -378,10 +386,13 @@ class Obstacles:
         self.total, self.losses, self.counter, self.sizes = 0.0, [], itertools.count(), []
 
     def branch(self, loss: Any) -> Any:
-        return loss if loss > 1 else None  # needs the value
+        return range(int(loss))  # needs the value
+
+    def dropping(self, loss: Any) -> Any:
+        return loss if torch.rand(()) > 0.5 else None  # random number
 
     def mask(self, loss: Any) -> Any:
-        return loss.view(1)[loss.view(1) > 1].max()  # depends on the data
+        return loss.view(1)[loss.view(1) > 1].cumsum(0)  # depends on the data
 
     def numpy(self, loss: Any) -> Any:
         return loss.detach().numpy()  # NumPy
@@ -451,14 +462,14 @@ def test_a_failed_check_leaves_the_state_before_its_batch(failing: str) -> None:
         data[5] = (data[5][0], data[5][1] + 5) if failing == "label" else (data[5][0] * 1000, data[5][1])
 
         def step(batch: Any) -> Any:
-            assert batch[0].abs().max() < 100
+            assert failing == "label" or batch[0].abs().max() < 100
             functional.one_hot(batch[1], 3).sum()
             return own.step(batch)
 
-        with pytest.raises((RuntimeError, AssertionError, TranslationError)) as caught:
+        with pytest.raises(RuntimeError if failing == "label" else AssertionError) as caught:
             losses.extend(cluster.train(step, data))
-        if isinstance(cluster, Cluster):
-            assert caught.type is (ProgramError if failing == "label" else TranslationError)
+        if isinstance(cluster, Cluster) and failing == "label":
+            assert caught.type is ProgramError
             assert "test_steps.py" in str(caught.value)
         return losses, own.state
 
@@ -473,20 +484,6 @@ def test_a_large_tensor_of_a_batch_is_copied_in_its_layout(dtype: torch.dtype) -
     source.zero_()
     assert copy.stride() == wanted.stride()
     assert torch.equal(copy, wanted.float() if dtype.is_floating_point else wanted)
-
-
-def test_a_step_that_would_skip_a_nan_names_its_condition(capsys: Any) -> None:
-    own, data = trainer(), batches(8)
-    data[5] = (data[5][0] * torch.nan, data[5][1])
-
-    def step(batch: Any) -> Any:
-        if not torch.isfinite(batch[0]).all():
-            return None
-        return own.step(batch)
-
-    with pytest.raises(ProgramError, match=r"skip no batch.*test_steps.py:\d+ `if not torch"), Cluster() as cluster:
-        list(cluster.train(step, data))
-    assert "in no checkpoint" not in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

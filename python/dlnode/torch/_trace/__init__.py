@@ -6,6 +6,10 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
       _recorder                 follows each ATen operation; _tensors has their views and writes
       _functions                replaces the functions that the recorder cannot follow; _recurrent those of RNNs
       _numbers                  stands for a Python number that changes from batch to batch
+      _arrays                   stands for an array of NumPy in a batch
+      _formulas, _tables        what Python computes from such numbers and arrays, again for each batch
+      _conditions               the branches on tensors; _branches chooses another one after a failure of the nodes
+      _scalers                  the kernels of GradScaler
       _selections               stands for x[mask], whose length changes, until it is summed
       _generators               follows the generators of random numbers, and gives each batch its keys
       _optimizers               marks the gradients, and applies the rules of machines=
@@ -13,7 +17,8 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
     _batches, _variables      a batch as the step gets it; the tensors that the step reads and writes
     _reach, _watch            the Python state that a step can reach; whether that has changed
     _steps                    a trace, and its program
-    _check                    the comparison of that program with PyTorch
+    _check, _plain            compare that program with the recording, and that with a plain call of the step
+    _audit                    traces the step again, to find the changes that the watch has missed
 
 Keras with PyTorch's backend uses _recorder and _functions too.
 """

@@ -1,11 +1,14 @@
 """A batch of the user's, as a step gets it on the nodes."""
 
 import collections
+import copy
+from collections.abc import Mapping
 from typing import Any, NoReturn
 
 import numpy as np
 import torch
 
+from dlnode._graph._functions import TYPES
 from dlnode._refusals import TranslationError
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._code import Place
@@ -13,44 +16,82 @@ from dlnode.torch._trace._numbers import is_plain
 from dlnode.torch._trace._tensors import HALVES, card_of, dtype_of
 
 _HUGE_FROM = 4 << 20  # bytes of an array
+_from_numpy = torch.from_numpy  # as it is outside of a trace
 
 
 class Batch:
-    """Its tensors and numbers are inputs of the step. Its booleans and single texts select a trace.
+    """Its tensors, arrays and numbers are inputs of the step. Its booleans and single texts select a trace.
 
     It has copies of the tensors on the CPU, since a source may reuse them. Each has its samples first in memory.
     """
 
     def __init__(self, given: Any, axis: int) -> None:
         self.axis, self.has_halves = axis, False
-        self.tensors: list[torch.Tensor] = []
+        self.tensors: list[torch.Tensor] = []  # also one for each array
+        self.leaves: list[Any] = []  # the tensor or the array that `nest` has for each of those
         self.cards: list[torch.device | None] = []  # from which they have come
         self.numbers: list[float] = []
         self.keys: dict[Any, list[int]] = {}  # of its random numbers, unless the seed of the call gives them
+        self.trainable: list[int] = []  # the indices of the tensors whose gradients would reach a parameter
+        self._storages: list[int] = []  # the address of the memory from which each has come
         form: list[Any] = []
-        self.nest = map_leaves(lambda leaf: self._take(leaf, form), given, form)
-        self.form = tuple(form)
+        taken: dict[int, tuple[Any, int]] = {}  # each tensor or array with its index, by its id
+        self.nest = map_leaves(lambda leaf: self._take(leaf, form, taken), given, form)
+        self.form = *form, *self.trainable
 
     def order(self, tensor: torch.Tensor) -> list[int]:
         """Return the axes of a tensor, with that of the samples first."""
         return sorted(range(tensor.ndim), key=lambda axis: axis != self.axis)
 
-    def _take(self, leaf: Any, form: list[Any]) -> Any:
-        if isinstance(leaf, np.ndarray) and leaf.dtype.kind in "biuf":
-            leaf = torch.tensor(np.ascontiguousarray(leaf).reshape(leaf.shape))
-        if isinstance(leaf, torch.Tensor) and leaf.layout == torch.strided and (leaf.is_cpu or leaf.is_cuda):
-            self.cards.append(card_of(leaf))
-            self.has_halves |= leaf.dtype in HALVES
-            dtype = torch.float32 if leaf.dtype in HALVES else leaf.dtype
-            self.tensors.append(_copy(leaf.detach(), dtype).requires_grad_(leaf.requires_grad))
-            form.append((leaf.shape, leaf.dtype, leaf.requires_grad))
-            return self.tensors[-1]
+    def _take(self, leaf: Any, form: list[Any], taken: dict[int, tuple[Any, int]]) -> Any:
+        is_array = isinstance(leaf, np.ndarray) and leaf.dtype.name in TYPES
+        is_dense = isinstance(leaf, torch.Tensor) and leaf.layout == torch.strided and (leaf.is_cpu or leaf.is_cuda)
+        if is_array or is_dense:
+            _, index = taken.setdefault(id(leaf), (leaf, len(self.tensors)))
+            if index == len(self.tensors):
+                (self._add_array if is_array else self._add_tensor)(leaf)
+            form.append((index, leaf.shape, str(leaf.dtype), self.tensors[index].requires_grad))
+            return self.leaves[index]
         if is_plain(leaf):
             self.numbers.append(leaf)
-            form.append(isinstance(leaf, (int, np.integer)))
+            form.append(type(leaf))
         else:
             form.append(repr(leaf) if selects_trace(leaf) else type(leaf))
         return leaf
+
+    def _add_array(self, array: Any) -> None:
+        self.leaves.append(np.array(array, order="C"))
+        self.tensors.append(tensor_of(self.leaves[-1]))
+        self.cards.append(None)
+        self._storages.append(id(array if array.base is None else array.base))
+        self.has_halves |= array.dtype == np.float16
+
+    def _add_tensor(self, tensor: torch.Tensor) -> None:
+        if tensor.grad_fn or isinstance(tensor, torch.nn.Parameter):
+            self.trainable.append(len(self.tensors))
+        dtype = torch.float32 if tensor.dtype in HALVES else tensor.dtype
+        self.tensors.append(_copy(tensor.detach(), dtype).requires_grad_(tensor.requires_grad))
+        self.leaves.append(self.tensors[-1])
+        self.cards.append(card_of(tensor))
+        self._storages.append(tensor.untyped_storage().data_ptr())
+        self.has_halves |= tensor.dtype in HALVES
+
+    def shares_memory(self, index: int) -> bool:
+        """Report whether a tensor has come from the same memory as another one."""
+        return index < len(self._storages) and self._storages.count(self._storages[index]) > 1
+
+    def extended(self, arrays: Mapping[int, Any]) -> Batch:
+        """Return the batch with further tensors at some indices, for the arrays that NumPy has computed from it."""
+        if not arrays:
+            return self
+        extended, further = copy.copy(self), range(len(self.leaves), max(arrays) + 1)
+        extended.tensors = self.tensors[: len(self.leaves)] + [tensor_of(arrays.get(i, np.empty(0))) for i in further]
+        return extended
+
+    def as_given(self) -> Any:
+        """Return a copy of the nest that a step may change."""
+        copies = {id(x): x.copy() if isinstance(x, np.ndarray) else clone_of(x) for x in self.leaves}
+        return map_leaves(lambda leaf: copies.get(id(leaf), leaf), self.nest)
 
     def array(self, index: int) -> Any:
         tensor = self.tensors[index]
@@ -64,6 +105,14 @@ class Batch:
         return max(lengths, key=lengths.__getitem__, default=0)
 
 
+def tensor_of(array: Any) -> torch.Tensor:
+    return _from_numpy(np.require(array, "float32" if array.dtype == np.float16 else None, ["C", "W"]))
+
+
+def clone_of(tensor: torch.Tensor) -> torch.Tensor:
+    return tensor.detach().clone().requires_grad_(tensor.requires_grad)
+
+
 def _copy(tensor: torch.Tensor, dtype: torch.dtype) -> torch.Tensor:
     """A large copy gets its memory from NumPy, which asks for huge pages. Page faults would take most of the time."""
     size = tensor.numel() * dtype.itemsize
@@ -74,7 +123,7 @@ def _copy(tensor: torch.Tensor, dtype: torch.dtype) -> torch.Tensor:
 
 
 def selects_trace(leaf: Any) -> bool:
-    return leaf is None or isinstance(leaf, (bool, np.bool_, str, torch.dtype, torch.device))
+    return leaf is None or isinstance(leaf, (bool, np.bool_, str, type, torch.dtype, torch.device))
 
 
 class Opaque:

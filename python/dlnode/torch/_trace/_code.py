@@ -1,6 +1,5 @@
 """Looks at the user's Python code: which line runs, and what a step does that no object shows."""
 
-import ast
 import contextlib
 import dis
 import inspect
@@ -24,7 +23,6 @@ from dlnode._walk import is_installed
 _TORCH, _DLNODE = (os.path.dirname(str(package.__file__)) + os.sep for package in (torch, dlnode))
 _WARNINGS = warnings.__name__, "_py_warnings"  # the modules that write those
 _CLOCKS = {time.time, time.monotonic, time.perf_counter, time.time_ns, time.perf_counter_ns}
-_TESTS_FOR_NAN = {"isnan", "isinf", "isfinite"}
 
 
 class Line(NamedTuple):
@@ -41,7 +39,7 @@ class Line(NamedTuple):
         return f"{self} `{text}`" if text else str(self)
 
 
-def _frames() -> Iterator[types.FrameType]:
+def frames() -> Iterator[types.FrameType]:
     frame: types.FrameType | None = sys._getframe(1)
     while frame:
         yield frame
@@ -52,14 +50,14 @@ def _line(frame: types.FrameType) -> Line:
     return Line(frame.f_code.co_filename, frame.f_lineno)
 
 
-def _is_users(file: str) -> bool:
+def is_users(file: str) -> bool:
     return not is_installed(file) and not file.startswith(("<frozen", "<string>", "<eval_with_key>"))
 
 
 def users_line() -> Line:
     """Return the innermost running line that is in no installed package, or else the outermost one."""
-    for frame in _frames():
-        if _is_users(frame.f_code.co_filename):
+    for frame in frames():
+        if is_users(frame.f_code.co_filename):
             break
     return _line(frame)
 
@@ -74,7 +72,7 @@ class Place(NamedTuple):
     @staticmethod
     def here() -> Place:
         own = _DLNODE, os.path.join(_TORCH, "overrides"), os.path.join(_TORCH, "_"), os.path.join(_TORCH, "utils", "_")
-        acting = next(frame for frame in _frames() if not frame.f_code.co_filename.startswith(own))
+        acting = next(frame for frame in frames() if not frame.f_code.co_filename.startswith(own))
         return Place(users_line(), _line(acting), acting.f_globals)
 
     def __str__(self) -> str:
@@ -85,30 +83,11 @@ class Place(NamedTuple):
         """The global variables of the acting line, if that calls `float` or `int`."""
         return self.variables if re.search(r"(?<![\w.])(float|int)\(", linecache.getline(*self.acting)) else None
 
-    @property
-    def is_check(self) -> bool:
-        """Whether the acting line only makes sure that all is well: it asserts, raises an error or tests for NaN."""
-        try:
-            tree = ast.parse("".join(linecache.getlines(self.acting.file)))
-        except SyntaxError:  # as for a cell of a notebook with its magic commands
-            return False
-        statements = (node for node in ast.walk(tree) if isinstance(node, (ast.Assert, ast.If)))
-        return any(_is_check(statement, self.acting.number) for statement in statements)
-
-
-def _is_check(statement: ast.Assert | ast.If, line: int) -> bool:
-    if not statement.lineno <= line <= (statement.test.end_lineno or 0):
-        return False
-    if isinstance(statement, ast.Assert) or isinstance(statement.body[-1], ast.Raise):
-        return True
-    names = (getattr(node, "attr", None) or getattr(node, "id", None) for node in ast.walk(statement.test))
-    return not _TESTS_FOR_NAN.isdisjoint(names)
-
 
 def line_of(path: str, codes: Iterable[types.CodeType], step: Any) -> str:
     """Return a line of some code that is likely to change the place with a path, or else the first one of a step."""
     words = [word for word in re.findall(r"[A-Za-z_]\w*", path) if word not in ("self", "the", "of", "length")]
-    own = sorted((code for code in codes if _is_users(code.co_filename)), key=lambda code: code.co_firstlineno)
+    own = sorted((code for code in codes if is_users(code.co_filename)), key=lambda code: code.co_firstlineno)
     instructions = [(code, one) for code in own for one in dis.get_instructions(code)]
     for word, verb in itertools.product(reversed(words), ("STORE", "LOAD")):
         for code, one in instructions:
@@ -160,7 +139,7 @@ class Observer:
     @property
     def functions(self) -> list[tuple[str, int]]:
         """Identifies the code of the user and of the optimizers that has run."""
-        codes = (code for code in self.codes if _is_users(code.co_filename) or code.co_name == "zero_grad")
+        codes = (code for code in self.codes if is_users(code.co_filename) or code.co_name == "zero_grad")
         return sorted((code.co_name, code.co_firstlineno) for code in codes)
 
 

@@ -6,6 +6,7 @@ user's code.
 
 import collections
 import contextlib
+import ctypes
 import functools
 import io
 import logging
@@ -13,6 +14,7 @@ import operator
 import pickle
 import random
 import types
+import weakref
 import zlib
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
@@ -31,16 +33,21 @@ Scheduler = torch.optim.lr_scheduler.LRScheduler
 _MOST_ITEMS = 10_000  # of a container; a larger one is data, and only its length counts
 _MOST_OBJECTS = 200_000
 _LARGE_ARRAY = 1 << 24  # bytes up to which an array of NumPy is compared before and after a trace
+_SMALL_ARRAY = 1 << 14  # bytes up to which it is compared for each batch
+_SMALL_SET = 1 << 10  # members, likewise
 
+_IN_C = ctypes.Array, ctypes.Structure, ctypes.c_int.__base__  # as in a multiprocessing.Value
 _SEQUENCES = list, collections.deque
 _INDEXED = tuple, *_SEQUENCES
 _USUAL_LEAVES = {bool, int, float, str, type(None)}
 _GENERATORS = random.Random, np.random.Generator, np.random.RandomState
 _CLOSED = logging.Logger, io.IOBase, types.ModuleType
-_ABSENT: Any = object()
+
+ABSENT: Any = object()
+VARIABLE_OF_CLOSURE = 0  # in place of the id of its cell, which a frame does not show
 
 
-class _Attributes:
+class Attributes:
     """Some attributes of an object that has no dictionary for them, with the interface of one."""
 
     def __init__(self, owner: Any) -> None:
@@ -75,6 +82,35 @@ class _LastRates:
         self.attributes[_private.LAST_RATES] = list((self.rates | {index: rate}).values())  # others keep the old list
 
 
+class Contents:
+    """What an array, a set or a sequence holds, as the only item of a dictionary. It changes without an assignment."""
+
+    def __init__(self, owner: Any) -> None:
+        self.owner = owner
+        self.first = self._copy()
+
+    def _copy(self) -> Any:
+        if isinstance(self.owner, (set, *_SEQUENCES)):
+            return frozenset(self.owner) if isinstance(self.owner, set) else tuple(self.owner)
+        return self.owner.tobytes() if isinstance(self.owner, np.ndarray) else bytes(self.owner)
+
+    def get(self, *_: Any) -> Any:
+        """Equal contents are the same object."""
+        copy = self._copy()
+        if type(copy) is tuple:
+            return self.first if len(copy) == len(self.first) and all(map(operator.is_, copy, self.first)) else copy
+        return self.first if copy == self.first else copy
+
+    def __setitem__(self, _: Any, contents: Any) -> None:
+        if isinstance(self.owner, np.ndarray):
+            self.owner[...] = np.frombuffer(contents, self.owner.dtype).reshape(self.owner.shape)
+        elif isinstance(contents, bytes):
+            ctypes.memmove(ctypes.addressof(self.owner), contents, len(contents))
+        else:
+            self.owner.clear()
+            (self.owner.update if isinstance(self.owner, set) else self.owner.extend)(contents)
+
+
 class Place(NamedTuple):
     path: str
     container: Any
@@ -88,13 +124,24 @@ class Place(NamedTuple):
 
     def get(self) -> Any:
         if isinstance(self.container, _INDEXED):
-            return self.container[self.key] if self.key < len(self.container) else _ABSENT
-        return self.container.get(self.key, _ABSENT)
+            return self.container[self.key] if self.key < len(self.container) else ABSENT
+        return self.container.get(self.key, ABSENT)
+
+    @property
+    def key_of_memory(self) -> tuple[int, Any]:
+        """It is equal for the same place in any snapshot."""
+        if self.is_virtual and isinstance(self.container.owner, types.CellType):
+            return VARIABLE_OF_CLOSURE, self.name
+        return id(self.container.owner if self.is_virtual else self.container), self.key
+
+    @property
+    def is_virtual(self) -> bool:
+        return isinstance(self.container, (Attributes, Contents))
 
     def set(self, value: Any) -> None:
         if self.get() is value:
             return
-        if value is _ABSENT:
+        if value is ABSENT:
             del self.container[self.key]
         else:
             self.container[self.key] = value
@@ -109,6 +156,7 @@ class Holder(NamedTuple):
     is_whole: bool
     is_named: bool
     length: int
+    keys: frozenset[Any] = frozenset()  # of a whole dictionary
 
 
 def numbers_in(value: Any) -> list[Any]:
@@ -123,13 +171,28 @@ def is_leaf(value: Any) -> bool:
     return is_scalar(value) or bool(numbers_in(value)) or type(value) is tuple and all(map(is_scalar, value))
 
 
+def has_tensor_rates(scheduler: Any) -> bool:
+    groups = getattr(vars(scheduler).get("optimizer"), "param_groups", ())
+    return any(isinstance(group["lr"], torch.Tensor) and type(group["lr"]) is not Number for group in groups)
+
+
+def is_small(thing: Any) -> bool:
+    """Report whether the contents of an array or a set are a place."""
+    if isinstance(thing, np.ndarray):
+        return thing.nbytes <= _SMALL_ARRAY and thing.dtype != object
+    return len(thing) <= _SMALL_SET if isinstance(thing, set) else ctypes.sizeof(thing) <= _SMALL_ARRAY
+
+
 def checksum(array: Any) -> int | None:
     """Return None for an array that is too large to be compared."""
     return zlib.crc32(array.tobytes()) if array.nbytes <= _LARGE_ARRAY and array.dtype != object else None
 
 
 class Snapshot:
-    def __init__(self, roots: Mapping[str, Any]) -> None:
+    """`free` has the paths of the places that count as unreachable. It may grow."""
+
+    def __init__(self, roots: Mapping[str, Any], free: Collection[str] = ()) -> None:
+        self.free = free
         self.places: dict[str, Place] = {}
         self.tensors: dict[str, torch.Tensor] = {}  # each under its first path
         self.first_paths: dict[Key, str] = {}  # of the dense ones, by their elements, which several may share
@@ -161,6 +224,7 @@ class Snapshot:
                 seen.add(owner)
                 for holder in self._holders.get(owner, ()):
                     places = [p for p in holder.places if names is None or not p.name or p.name in names]
+                    places = [place for place in places if place.path not in self.free] if self.free else places
                     holders.append(holder._replace(places=places))
                     pending += (id(place.value) for place in places)
         return holders
@@ -191,16 +255,17 @@ class Snapshot:
         for inner, key, name in members:
             while inner in self.places:  # as for variables of one name in two functions
                 inner += "'"
-            value = container[key] if isinstance(container, _INDEXED) else container.get(key, _ABSENT)
+            value = container[key] if isinstance(container, _INDEXED) else container.get(key, ABSENT)
             places.append(place := Place(inner, container, key, value, name))
             self.places[inner] = place
             if path in self.optimizer_paths:
                 self.optimizer_paths.add(inner)
-            if place.value is not _ABSENT and not is_leaf(place.value):
+            if place.value is not ABSENT and not is_leaf(place.value):
                 self._pending.append((inner, place.value))
         is_named = container is getattr(owner, "__dict__", None)
         length = len(container) if is_whole else 0
-        self._holders[id(owner)].append(Holder(path, container, places, is_whole, is_named, length))
+        keys = frozenset(place.key for place in places) if is_whole and isinstance(container, dict) else frozenset()
+        self._holders[id(owner)].append(Holder(path, container, places, is_whole, is_named, length, keys))
         return places
 
     def _enter(self, path: str, thing: Any) -> None:
@@ -212,6 +277,11 @@ class Snapshot:
             self.progress[path] = None if isinstance(thing, random.SystemRandom) else pickle.dumps(thing)
         elif isinstance(thing, np.ndarray):
             self.progress[path] = checksum(thing)
+            self._enter_contents(path, thing)
+        elif isinstance(thing, _IN_C):
+            self._enter_contents(path, thing)
+        elif isinstance(thing, weakref.ref):
+            self._enter_reference(path, thing)
         elif isinstance(thing, (dict, tuple, set, *_SEQUENCES)):
             self._enter_container(path, thing)
         elif isinstance(thing, types.FunctionType):
@@ -224,7 +294,7 @@ class Snapshot:
             for base in (base for base in thing.__mro__ if not is_of_library(base)):
                 names = (name for name in vars(base) if name == "__call__" or not name.startswith("__"))
                 members = ((f"{base.__name__}.{name}", name, None if name == "__call__" else name) for name in names)
-                self._hold(thing, base.__name__, _Attributes(base), members)
+                self._hold(thing, base.__name__, Attributes(base), members)
         elif isinstance(thing, (torch.utils.data.Dataset, torch.utils.data.DataLoader)):
             self._enter_dataset(path, thing)
         elif not isinstance(thing, _CLOSED) and not type(thing).__module__.startswith("dlnode."):
@@ -235,14 +305,28 @@ class Snapshot:
         if tensor.layout == torch.strided and not torch.nn.parameter.is_lazy(tensor):
             self._storages.append(tensor.untyped_storage())
             self._aliases[path] = self.first_paths.setdefault(key_of(tensor), path)
-        if tensor.is_leaf and (tensor.requires_grad or tensor.grad is not None):
+        may_train = isinstance(tensor, torch.nn.Parameter) or tensor.requires_grad
+        if tensor.is_leaf and (may_train or tensor.grad is not None):
             self.optimizer_paths.add(f"{path}.grad")
-            self._hold(tensor, "", _Attributes(tensor), [(f"{path}.grad", "grad", None)])
+            names = "requires_grad", "grad", *_private.TENSOR_HOOKS
+            self._hold(tensor, "", Attributes(tensor), [(f"{path}.{name}", name, None) for name in names])
+
+    def _enter_contents(self, path: str, thing: Any) -> None:
+        if is_small(thing):
+            contents = Contents(thing)
+            self.places[f"{path}[:]"] = place = Place(f"{path}[:]", contents, None, contents.first, None)
+            self._holders[id(thing)].append(Holder(path, contents, [place], False, False, 0))
+
+    def _enter_reference(self, path: str, reference: Any) -> None:
+        if (target := weakref.ref.__call__(reference)) is not None:
+            self._link(reference, target)
+            self._pending.append((f"{path}()", target))
 
     def _enter_scheduler(self, path: str, scheduler: Any) -> None:
         attributes, last = vars(scheduler), _LastRates(scheduler)
         self._enter_class(scheduler)
-        members = ((f"{path}.{name}", name, name) for name in attributes if name != _private.LAST_RATES)
+        apart = () if has_tensor_rates(scheduler) else (_private.LAST_RATES,)
+        members = ((f"{path}.{name}", name, name) for name in attributes if name not in apart)
         counters = [p for p in self._hold(scheduler, path, attributes, members) if p.key in _private.SCHEDULER_COUNTERS]
         rates = ((f"{path}.get_last_lr()[{i}]", i, _private.LAST_RATES) for i, x in last.rates.items() if numbers_in(x))
         self.scheduled_paths.update(place.path for place in (*counters, *self._hold(scheduler, path, last, rates)))
@@ -257,7 +341,9 @@ class Snapshot:
         members: Iterable[tuple[str, Any, None]] = ()
         if isinstance(container, dict) and len(container) <= _MOST_ITEMS:
             members = [(f"{path}[{self._key_text(key, i)}]", key, None) for i, key in enumerate(container)]
-        elif not isinstance(container, set) and len(container) <= _MOST_ITEMS:
+        elif isinstance(container, set):
+            self._enter_contents(path, container)
+        elif len(container) <= _MOST_ITEMS:
             members = [(f"{path}[{index}]", index, None) for index in range(len(container))]
         self._hold(container, path, container, members, is_whole=True)
         if getattr(container, "__dict__", None) and not is_of_library(type(container)):
@@ -271,12 +357,12 @@ class Snapshot:
         for name, cell in zip(code.co_freevars, function.__closure__ or ()):
             if id(cell) not in self.objects:  # functions share their variables
                 self.objects[id(cell)] = name, cell
-                self._hold(cell, name, _Attributes(cell), [(name, "cell_contents", name)])
+                self._hold(cell, name, Attributes(cell), [(name, "cell_contents", name)])
             self._link(function, cell)
         if is_installed(code.co_filename):
             return
         defaults = ((f"{code.co_name}.{name}", name, None) for name in ("__defaults__", "__kwdefaults__"))
-        self._hold(function, code.co_name, _Attributes(function), defaults)
+        self._hold(function, code.co_name, Attributes(function), defaults)
         self._hold(function, path, vars(function), ((f"{path}.{name}", name, name) for name in vars(function)))
         names = dict.fromkeys(name for each in nested_code(code) for name in each.co_names)
         modules, opened = [("", function.__globals__)], set()
@@ -317,7 +403,7 @@ class Snapshot:
         self._enter_class(thing)
         if not is_of_library(type(thing)):
             slots = ((f"{path}.{name}", name, name) for name in _slots(type(thing)))
-            self._hold(thing, path, _Attributes(thing), slots)
+            self._hold(thing, path, Attributes(thing), slots)
         attributes = getattr(thing, "__dict__", None)
         if not isinstance(attributes, dict):
             return
@@ -352,7 +438,7 @@ def restore_all(holders: Iterable[Holder], names: Collection[str] | None) -> Non
                 container.clear()
                 container.extend(place.value for place in places)
             elif isinstance(container, dict) and holder.is_whole and len(container) != holder.length:
-                keys = {place.key for place in places}.union(_private.MODULE_MEMBERS)
+                keys = holder.keys.union(_private.MODULE_MEMBERS)
                 for key in [key for key in container if key not in keys]:
                     if names is None or not holder.is_named or key in names:
                         del container[key]

@@ -2,9 +2,11 @@
 
 import contextlib
 import functools
+import linecache
 import pickle
 import random
-from collections.abc import Callable, Iterator
+import types
+from collections.abc import Callable, Container, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -17,16 +19,21 @@ from dlnode._graph._functions import UNSUPPORTED, Function, Unsupported, Value
 from dlnode._graph._prune import pruned, used_inputs
 from dlnode._refusals import TranslationError, require
 from dlnode._run._pooling import Pooling
+from dlnode._walk import is_installed
+from dlnode.torch import _private
 from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._rules._table import BATCH, NUMBER, POOLED, RANDOM, VARIABLE
-from dlnode.torch._trace import _functions, _numbers
-from dlnode.torch._trace._batches import Batch, Opaque, selects_trace
+from dlnode.torch._trace import _arrays, _formulas, _functions, _numbers, _scalers, _tables
+from dlnode.torch._trace._arrays import NumPyArray
+from dlnode.torch._trace._batches import Batch, Opaque, clone_of, selects_trace, tensor_of
 from dlnode.torch._trace._code import Observer, Place, line_of
+from dlnode.torch._trace._conditions import FAILED_GUARD, Conditions, Outcomes
+from dlnode.torch._trace._formulas import Formulas, StandIn
 from dlnode.torch._trace._generators import Generators
 from dlnode.torch._trace._numbers import Number, is_plain
 from dlnode.torch._trace._optimizers import Optimizers
-from dlnode.torch._trace._reach import Scheduler, Snapshot, numbers_in
+from dlnode.torch._trace._reach import Scheduler, Snapshot, has_tensor_rates, numbers_in
 from dlnode.torch._trace._recorder import Recorder
 from dlnode.torch._trace._selections import Selection
 from dlnode.torch._trace._steps import Guard, Phase, Result, Trace, Variable
@@ -34,8 +41,6 @@ from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, Key, Read, key_of
 from dlnode.torch._trace._variables import Variables
 
 _LARGE = 4096  # elements of an activation that a step leaves behind, from which the nodes keep it only if it is read
-
-FAILED_GUARD = "the nodes cannot follow this condition, whose value has changed"
 
 
 @dataclass
@@ -47,16 +52,22 @@ class Subject:
     variables: Variables
     cards: Cards | None  # if the step may use CUDA
     lifted: frozenset[str] = frozenset()  # the paths of the Python numbers that are inputs, and not constants
-    converting: list[dict[str, Any]] = field(default_factory=list)  # the modules that apply `float` or `int` to tensors
+    free: set[str] = field(default_factory=set)  # those that the loop's body changes, and that no trace may use
+    converting: tuple[dict[str, Any], ...] = ()  # the modules that apply `float` or `int` to tensors
+    tables: frozenset[str] = frozenset()  # the places in which the step looks up numbers that change
 
     def snapshot(self) -> Snapshot:
-        return Snapshot({"step": self.step, "unnamed": self.variables.unnamed})
+        roots = {"step": self.step, "unnamed": self.variables.unnamed, **_private.global_hooks()}
+        return Snapshot(roots, self.free)
 
 
 class Recording:
-    """After `run`, the user's objects are as the step has left them, until `undo` puts them back."""
+    """After `run`, the user's objects are as the step has left them, until `undo` puts them back.
 
-    def __init__(self, subject: Subject, batch: Batch) -> None:
+    The conditions that `outcomes` names have those, whatever their tensors hold.
+    """
+
+    def __init__(self, subject: Subject, batch: Batch, outcomes: Outcomes | None = None) -> None:
         self.subject, self.batch, self.variables = subject, batch, subject.variables
         self.before = subject.snapshot()
         self.variables.learn_kernels(self.before)
@@ -65,6 +76,7 @@ class Recording:
         self.generators = Generators(self.graph, self.recorder.key, self.before.all(torch.Generator))
         self.recorder.generators, self.observer = self.generators, Observer(self.generators.see)
         self.optimizers = Optimizers(self.recorder, self.before.all(torch.optim.Optimizer), subject.pooling)
+        self.conditions, self.formulas = Conditions(self.recorder, outcomes or {}), Formulas(self._stand_in)
         self.phases: list[Phase] = []
         self.obstacle = ""  # something that the step has done in Python, and that the nodes would not repeat
         self.number_values: dict[Value, float] = {}  # of the inputs that stand for Python's numbers
@@ -76,6 +88,17 @@ class Recording:
         self._reads: list[tuple[Read, Phase]] = []
         self._tensors: list[tuple[torch.Tensor, Value, Array]] = []  # of the batch, with their first values
         self._numbers: list[Value] = []  # of the batch
+        self._has_lazy_parameters = any(map(torch.nn.parameter.is_lazy, self.before.tensors.values()))
+        self._outcomes: dict[str, bool] = {}  # of the conditions that the nodes test
+
+    @property
+    def has_halves(self) -> bool:
+        return self.recorder.has_halves or self.batch.has_halves
+
+    @property
+    def is_repeatable(self) -> bool:
+        """Whether a plain call after `undo` should do the same."""
+        return not (self.obstacle or self.conditions.is_overridden or self._has_lazy_parameters)
 
     def undo_in_python(self) -> None:
         self.before.restore()
@@ -95,22 +118,28 @@ class Recording:
     def run(self) -> None:
         parameters = [x for x in self.before.tensors.values() if x.requires_grad and x.is_leaf]
         parameters = [x for x in parameters if not torch.nn.parameter.is_lazy(x)]
-        argument, generators = map_leaves(self._argument, self.batch.nest), _global_generators()
+        given = {id(leaf): self._input(leaf) for leaf in self.batch.leaves}
+        argument, generators = map_leaves(lambda x: self._argument(x, given), self.batch.nest), _global_generators()
         functions = _functions.Functions(self.recorder, self._momentum)
         self._begin_phase()
         with contextlib.ExitStack() as stack:
-            stack.enter_context(self.optimizers.watching(parameters, self.before.all(torch.amp.GradScaler)))
+            stack.enter_context(self.optimizers.watching(parameters))
+            stack.enter_context(_scalers.traceable(self.before.all(torch.optim.Optimizer)))
             stack.enter_context(self._schedulers())
-            for variables in self.subject.converting:
-                stack.enter_context(_numbers.converting(variables))
+            stack.enter_context(self._in_python())
             stack.enter_context(_functions.recording(functions))
+            stack.enter_context(_arrays.convertible())
+            stack.enter_context(self.conditions.deciding())
             if self.subject.cards:
-                given = zip(self._tensors, self.batch.cards)
-                stack.enter_context(self.subject.cards.redirecting(x for (x, _, _), card in given if not card))
+                cards = zip(self._tensors, self.batch.cards)
+                stack.enter_context(self.subject.cards.redirecting(x for (x, _, _), card in cards if not card))
             with self.generators.following(), self.observer.observing():
                 self.returned = self.subject.step(argument)
         self._end_phase()
         self.after = self._after()
+        self._require_own_batch()
+        plain = self.formulas.plain
+        self.batch = self.batch.extended({i: plain[x] for i, (_, x, _) in enumerate(self._tensors) if x in plain})
         moved = [path for path, state in self.before.progress.items() if self.after.progress.get(path, state) != state]
         moved += (name for name, state in _global_generators().items() if state != generators[name])
         self.obstacle = self.observer.obstacle
@@ -118,13 +147,30 @@ class Recording:
             remedy = "Do that where the batches are made, or draw with PyTorch's functions"
             self.obstacle = f"{self.line_of(moved[0])}: the step advances or changes {moved[0]} in Python. {remedy}"
 
-    def find_conversions(self) -> bool:
-        """Report whether another recording could avoid a read of this one. `float` must return a real number."""
-        known, count = self.subject.converting, len(self.subject.converting)
-        for read in self.recorder.reads:
-            if (variables := read.place.converting_module) and not any(variables is other for other in known):
-                known.append(variables)
-        return len(known) > count
+    @contextlib.contextmanager
+    def _in_python(self) -> Iterator[None]:
+        """Replace the parts of Python that would take a number for a tensor, or need its value."""
+        functions = self.before.all(types.FunctionType)
+        modules = {id(f.__globals__): f.__globals__ for f in functions if not is_installed(f.__code__.co_filename)}
+        with contextlib.ExitStack() as stack:
+            for variables in modules.values():
+                stack.enter_context(_numbers.shadowing(variables, _numbers.TYPE_TESTS))
+            for variables in self.subject.converting:
+                stack.enter_context(_numbers.shadowing(variables, _numbers.CONVERSIONS))
+            stack.enter_context(_tables.standing_in(self.before, self.subject.tables - self._lifted.keys()))
+            yield
+
+    def find_stand_ins(self) -> bool:
+        """Report whether another recording could avoid a read of this one, with more of Python replaced."""
+        subject, reads = self.subject, self.recorder.reads
+        earlier = len(subject.converting), subject.tables
+        for read in reads:
+            if (variables := read.place.converting_module) and not any(variables is x for x in subject.converting):
+                subject.converting += (variables,)
+        in_python = (read for read in reads if read.array.value in self.formulas.plain and read.value.dtype != bool)
+        if lines := [linecache.getline(*read.place.acting) for read in in_python]:
+            subject.tables |= _tables.paths_for(self.before, lines)
+        return (len(subject.converting), subject.tables) != earlier
 
     def line_of(self, path: str) -> str:
         return line_of(path, self.observer.codes, self.subject.step)
@@ -135,32 +181,61 @@ class Recording:
 
     # The inputs
 
-    def _argument(self, leaf: Any) -> Any:
-        if any(leaf is tensor for tensor in self.batch.tensors):
-            tensor = leaf.detach().clone().requires_grad_(leaf.requires_grad)
-            value = self.recorder.take_as_input(tensor, BATCH, self.batch.order(tensor))
-            self._tensors.append((tensor, value, self.recorder.value(tensor)))
-            return tensor
+    def _input(self, leaf: Any) -> torch.Tensor:
+        if isinstance(leaf, np.ndarray):
+            return self.formulas.stand_in(leaf)
+        self._add_tensor(tensor := clone_of(leaf))
+        return tensor
+
+    def _add_tensor(self, tensor: torch.Tensor) -> Value:
+        value = self.recorder.take_as_input(tensor, BATCH, self.batch.order(tensor))
+        self._tensors.append((tensor, value, self.recorder.value(tensor)))
+        return value
+
+    def _argument(self, leaf: Any, given: dict[int, torch.Tensor]) -> Any:
+        if id(leaf) in given:
+            return given[id(leaf)]
         if is_plain(leaf):
             return self._number(leaf, self._numbers)
         return leaf if selects_trace(leaf) else Opaque(leaf)
 
-    def _number(self, plain: Any, inputs: list[Value]) -> Number:
-        number = _numbers.compute(lambda x: x, plain)
-        inputs.append(self.recorder.take_as_input(number, NUMBER, []))
-        self.number_values[inputs[-1]] = float(plain)
+    def _number(self, plain: Any, inputs: list[Value]) -> StandIn:
+        number = self.formulas.stand_in(plain)
+        inputs.append(number.input)
         return number
 
+    def _stand_in(self, plain: Any) -> tuple[Any, Value]:
+        with self.recorder.paused():
+            if isinstance(plain, np.ndarray):
+                tensor = tensor_of(plain).clone()
+                tensor.__class__ = NumPyArray
+                return tensor, self._add_tensor(tensor)
+            number = _numbers.of(tensor_of(np.array(plain)))
+            value = self.recorder.take_as_input(number, NUMBER, [])
+        self.number_values[value] = float(plain)
+        return number, value
+
     @property
-    def changes_batch(self) -> bool:
-        return any(self.recorder.value(tensor) is not first for tensor, _, first in self._tensors)
+    def changed_tensors(self) -> list[int]:
+        """The indices of those of the batch to which the step has written."""
+        return [i for i, (tensor, _, first) in enumerate(self._tensors) if self.recorder.value(tensor) is not first]
+
+    def _require_own_batch(self) -> None:
+        """The nodes get a copy of each tensor of a batch, which is connected to nothing else."""
+        if any(self._tensors[index][0].grad is not None for index in self.batch.trainable):
+            cause = "the gradient of the step leads through its batch to a parameter"
+            remedy = "Let the batch bring indices, and use the parameter in the step. Or detach it in the source"
+            raise TranslationError(f"{self.line_of('')}: {cause}. {remedy}")
+        if any(map(self.batch.shares_memory, self.changed_tensors)):
+            cause = "the step changes a tensor of its batch in place, whose memory another one shares"
+            raise TranslationError(f"{self.line_of('')}: {cause}. Call clone first")
 
     # Python's numbers
 
     def _begin_phase(self) -> None:
         self.phases.append(phase := Phase())
         self._lifted = {}
-        for path in sorted(self.subject.lifted & self.before.places.keys()):
+        for path in sorted((self.subject.lifted | self.subject.free) & self.before.places.keys()):
             place = self.before.places[path]
             if plain := numbers_in(held := place.get()):
                 numbers = [self._number(x, phase.inputs.setdefault(path, [])) for x in plain]
@@ -175,6 +250,7 @@ class Recording:
             elif numbers_in(place.get()):
                 self._take_effect(place, place.get())
         self._reads += ((read, self.phases[-1]) for read in self.recorder.reads[len(self._reads) :])
+        self.phases[-1].formulas, self.formulas.all = self.formulas.all, []
 
     def _take_effect(self, place: Any, held: Any) -> None:
         self.phases[-1].effects[place.path] = self._symbolic(held)
@@ -199,8 +275,11 @@ class Recording:
 
     @contextlib.contextmanager
     def _schedulers(self) -> Iterator[None]:
-        """A scheduler computes in Python. So its step ends a phase, and the next one has the new rates as inputs."""
-        schedulers = self.before.all(Scheduler)
+        """A scheduler computes in Python. So its step ends a phase, and the next one has the new rates as inputs.
+
+        One whose rates are tensors changes variables of the nodes, so it is traced as any other code.
+        """
+        schedulers = [scheduler for scheduler in self.before.all(Scheduler) if not has_tensor_rates(scheduler)]
         shadowed = [vars(scheduler).get("step") for scheduler in schedulers]
         for scheduler in schedulers:
             scheduler.step = functools.partial(self._step_scheduler, scheduler, scheduler.step)
@@ -229,28 +308,25 @@ class Recording:
 
     # The trace
 
-    def trace(self, counters: set[Variable]) -> Trace:
-        """`counters` has the scalar variables whose values Python knows, of those that earlier traces have written."""
+    def trace(self, unknown: Container[Variable]) -> Trace:
+        """`unknown` has the variables that earlier traces have given values which only the nodes have."""
         try:
-            return self._trace(counters)
+            return self._trace(unknown)
         except Unsupported as error:
             raise TranslationError(f"{self.line_of('')}: {error.reason}") from None
 
-    def _trace(self, counters: set[Variable]) -> Trace:
-        results, written = self._results(), self._written()
+    def _trace(self, unknown: Container[Variable]) -> Trace:
+        results, written, copies = self._results(), self._written(), self._copies()
         reads = self._read_variables()
         writes = {self.variables.at(path, x, self.after): value for path, (x, value) in written.items()}
-
-        def is_known(variable: Variable) -> bool:
-            return variable in counters or variable not in self.variables.written
-
-        known = [value for variable, value in reads.items() if value.size == 1 and is_known(variable)]
-        numbers = [*self._numbers, *(x for phase in self.phases for values in phase.inputs.values() for x in values)]
+        known = [value for variable, value in reads.items() if value.size == 1 and variable not in unknown]
+        numbers = list(self.number_values)
         scalar_ops, derivable = _scalars.derivable(self.graph.ops, [*known, *numbers])
-        steady = {value for variable, value in reads.items() if variable not in writes and is_known(variable)}
+        steady = {value for variable, value in reads.items() if variable not in writes and variable not in unknown}
         steady |= {reads[v] for v, value in writes.items() if value in derivable and reads.get(v) in derivable}
-        for read, phase in self._reads:
-            self._guard(read, phase, derivable, [value for value in reads.values() if value not in steady])
+        changing = [value for value in reads.values() if value not in steady]
+        for index, (read, phase) in enumerate(self._reads):
+            self._guard(read, self.conditions.names.get(index), phase, derivable, changing)
         in_python = self._computed_in_python(derivable) + [value for value in writes.values() if value in derivable]
 
         logged = [result.value for result in results if result and result.echo is None]
@@ -263,20 +339,30 @@ class Recording:
         used = {inputs[index] for index in used_inputs(function)}
         scalar_ops = _scalars.needed_for(scalar_ops, in_python)
         matter = used.union(in_python, *(op.args for op in scalar_ops))
+        matter.update(tensors[result.echo] for result in results if result and result.echo is not None)
+        for phase in reversed(self.phases):
+            phase.formulas = _formulas.needed_for(phase.formulas, matter)
+            matter.update(*(formula.operands for formula in phase.formulas))
+        for phase in self.phases:
+            phase.inputs = {path: values for path, values in phase.inputs.items() if not matter.isdisjoint(values)}
+        arrays = {index: value for index, value in enumerate(tensors) if value in self.formulas.plain}
         used_tensors = {index: value for index, value in enumerate(tensors) if value in used}
         return Trace(
             ops=function.ops,
             reads={variable: value for variable, value in reads.items() if value in matter},
             writes=writes,
             tensors=used_tensors,
+            arrays={index: value for index, value in arrays.items() if value in matter},
             batch_numbers=self._numbers,
             numbers=[value for value in numbers if value in used],
             generators=self.generators.uses(used, self.before.path_of),
             violations=self.graph.violations,
+            outcomes=self._outcomes,
             samples=self.batch.samples(list(used_tensors)),
             returned=map_leaves(_detached, self.returned),
             results=results,
             phases=self.phases,
+            copies=copies,
             scalar_ops=scalar_ops,
             before=self.before,
             after=self.after,
@@ -322,7 +408,7 @@ class Recording:
             array = self.recorder.value(leaf)
             echo = next((index for index, (_, _, first) in enumerate(self._tensors) if array is first), None)
             is_common = bool(self.subject.pooling and self.graph.sources[array.value] & POOLED)
-            results.append(Result(array.value, isinstance(leaf, Number), is_common, echo))
+            results.append(Result(array.value, isinstance(leaf, Number), is_common, echo, type(leaf) is NumPyArray))
 
         self.returned = map_leaves(self._known_result, self.returned)
         map_leaves(add, self.returned)
@@ -334,7 +420,9 @@ class Recording:
         require(type(leaf) is not Selection, f"{self.line_of('')}: {DYNAMIC_SHAPE}")
         return leaf.item() if isinstance(leaf, Number) and self.recorder.is_constant(leaf) else leaf
 
-    def _guard(self, read: Read, phase: Phase, derivable: set[Value], changing: list[Value]) -> None:
+    def _guard(
+        self, read: Read, condition: str | None, phase: Phase, derivable: set[Value], changing: list[Value]
+    ) -> None:
         """Make sure that a trace is used only while a tensor has the value that Python has got."""
         value, sources = read.array.value, self.graph.sources[read.array.value]
         if value in derivable:
@@ -342,11 +430,24 @@ class Recording:
             if not sources & VARIABLE:
                 return
         elif sources & (BATCH | RANDOM) or used_inputs(pruned(Function(changing, self.graph.ops, [value]))):
-            require(value.dtype == "bool" and value.size == 1 and read.place.is_check, f"{read.place}: {read.obstacle}")
-        self.graph.origin = str(read.place.users)
-        count, message = read.array.not_equal(read.array.constant(read.value)), f"{read.place}: {FAILED_GUARD}"
+            require(condition, f"{read.place}: {read.obstacle}")
+            remedy = "Use torch.where, or draw where the batches are made"
+            require(sources & (BATCH | VARIABLE), f"{read.place}: the step branches on a random number. {remedy}")
+            self._outcomes[str(condition)] = bool(read.value.flat[0])
+        self.graph.origin, name = str(read.place.users), condition or read.place
+        count, message = read.array.not_equal(read.array.constant(read.value)), f"{name}: {FAILED_GUARD}"
         count, earlier = count.astype("float32").sum(), self.graph.violations.get(message)
         self.graph.violations[message] = (count + count.of(earlier) if earlier else count).value
+
+    def _copies(self) -> dict[str, str]:
+        """Remove the effects that only keep a free number in another place, and return their places."""
+        inputs = (pair for phase in self.phases for pair in phase.inputs.items())
+        free = {values[0]: path for path, values in inputs if path in self.subject.free and len(values) == 1}
+        copies = {}
+        for phase in self.phases:
+            copies |= {path: free[x] for path, x in phase.effects.items() if isinstance(x, Value) and x in free}
+            phase.effects = {path: effect for path, effect in phase.effects.items() if path not in copies}
+        return copies
 
     def _computed_in_python(self, derivable: set[Value]) -> list[Value]:
         values = []
@@ -374,7 +475,10 @@ class Recording:
             return True
         is_assigned = variable.tensor_in(self.before) is not variable.tensor_in(self.after)
         is_of_batch = self.graph.sources[value] & (BATCH | POOLED) == BATCH
-        return is_assigned and is_of_batch and variable.role == "weight" and value.size > _LARGE
+        if not (is_assigned and is_of_batch and variable.role == "weight" and value.size > _LARGE):
+            return False
+        buffers = (x for module in self.after.all(torch.nn.Module) for x in module.buffers(recurse=False))
+        return all(buffer is not variable.tensor_in(self.after) for buffer in buffers)
 
 
 def _plain(x: Any) -> Any:

@@ -4,7 +4,7 @@ import functools
 import hashlib
 import itertools
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields, replace
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -21,6 +21,7 @@ from dlnode._refusals import require
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import Place
+from dlnode.torch._trace._formulas import Formula
 from dlnode.torch._trace._generators import Use
 from dlnode.torch._trace._reach import Snapshot
 
@@ -78,6 +79,7 @@ class Phase:
     """
 
     inputs: dict[str, list[Value]] = field(default_factory=dict)  # by the path of their place
+    formulas: list[Formula] = field(default_factory=list)
     guards: list[Guard] = field(default_factory=list)
     effects: dict[str, Any] = field(default_factory=dict)  # the numbers that it leaves in some places
     scheduler: Any = None
@@ -91,6 +93,7 @@ class Result(NamedTuple):
     is_number: bool  # whether the user gets it as `item` gives it
     is_common: bool  # whether it follows from a pooled gradient
     echo: int | None  # its index among the tensors of the batch, if it is one of them
+    is_array: bool  # whether the user gets that as an array of NumPy
 
 
 @dataclass(eq=False)
@@ -101,15 +104,18 @@ class Trace:
     reads: dict[Variable, Value]  # as stored; this and `writes` have only what matters
     writes: dict[Variable, Value]
     tensors: dict[int, Value]  # by their indices in the batch
+    arrays: dict[int, Value]  # likewise, those for which Python has arrays: of the batch, or from formulas
     batch_numbers: list[Value]
-    numbers: list[Value]  # those of the batch and of all phases that the nodes need
+    numbers: list[Value]  # those of the batch, of all phases and of their formulas that the nodes need
     generators: list[Use]
     violations: dict[str, Value]
+    outcomes: dict[str, bool]  # that it follows, of the conditions that the nodes test
     samples: int
 
     returned: Any  # with the tensors of the traced batch
     results: list[Result | None]  # for each of its leaves; None for a constant
     phases: list[Phase]
+    copies: dict[str, str]  # for each place in which it keeps a number that the body changes, the place of that
     scalar_ops: list[Op]  # that Python computes for the phases and for the counters
     before: Snapshot
     after: Snapshot
@@ -128,6 +134,11 @@ class Trace:
     def keys(self) -> list[Value]:
         """The inputs for its random numbers."""
         return [use.key for use in self.generators if use.key]
+
+    @property
+    def used_paths(self) -> set[str]:
+        """Those of the lifted numbers that it reads or writes."""
+        return {path for phase in self.phases for path in (*phase.inputs, *phase.effects)}
 
     @property
     def logged(self) -> list[Result]:
@@ -159,11 +170,23 @@ class Trace:
         """A hash of all that the trace does."""
         step = self.step(frozenset())
         parts = [([guard[:2] for guard in p.guards], p.effects, p.arguments, list(p.inputs)) for p in self.phases]
+        formulas = [phase.formulas for phase in self.phases]
         leaves: list[Any] = []
         map_leaves(leaves.append, self.returned)
         constants = [leaf for leaf, result in zip(leaves, self.results) if not result]
         paths, scalars = [variable.path for variable in step.variables], _described(Function([], self.scalar_ops, []))
-        return _hash(step.digest, paths, parts, constants, scalars, self.functions)
+        return _hash(step.digest, paths, parts, formulas, constants, scalars, self.functions)
+
+    def copy_numbers(self) -> None:
+        """Do with the numbers of the body what the step does, once the bodies before its batch have run."""
+        for target, source in self.copies.items():
+            self.after.places[target].set(self.before.places[source].get())
+
+    def idle(self) -> Trace:
+        """Return a trace that does nothing in the state after this one."""
+        parts = {each.name: getattr(self, each.name) for each in fields(self)}
+        empty: dict[str, Any] = {name: type(x)() for name, x in parts.items() if type(x) in (list, dict, set)}
+        return replace(self, **empty | {"results": [None]}, samples=0, returned=None, before=self.after)
 
     def result(self, batch: Batch, own: Sequence[float], common: Sequence[float]) -> Any:
         """Return what the step returns for a batch, given the values that the nodes have reported."""
@@ -174,7 +197,7 @@ class Trace:
             if not (result := next(results)):
                 return traced.clone() if isinstance(traced, torch.Tensor) else traced
             if result.echo is not None:
-                return batch.tensors[result.echo]
+                return batch.tensors[result.echo].numpy() if result.is_array else batch.tensors[result.echo]
             values = (common if result.is_common else own)[start : (start := start + result.value.size)]
             if not traced.is_floating_point():
                 values = np.rint(values)

@@ -12,25 +12,30 @@ import collections
 import contextlib
 import time
 import warnings
-from collections.abc import Callable
-from dataclasses import dataclass, field
+import weakref
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 
 from dlnode._graph import _scalars
 from dlnode._graph._functions import Value
+from dlnode._messages import say
 from dlnode._patching import without_collections
 from dlnode._refusals import DifferenceWarning, TranslationError, require
 from dlnode._run._pooling import Pooling
 from dlnode.torch import _private
 from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
+from dlnode.torch._trace import _plain
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._check import Check
 from dlnode.torch._trace._code import users_line
+from dlnode.torch._trace._conditions import Outcomes, contradicts
+from dlnode.torch._trace._formulas import Plain
 from dlnode.torch._trace._optimizers import POOLED_BATCHES
 from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._recording import Recording, Subject
@@ -40,6 +45,8 @@ from dlnode.torch._trace._watch import Moment, Watch, schedulers_of, watch_of
 
 _MOST_MISSES = 12  # batches of known forms in a row that each need a trace
 _MOST_TRACES = 256  # that are kept
+_PLAIN_CALLS = 2  # with which the traces of one program are compared, apart from audits
+_FIRST_AUDIT = 256  # results of a cluster; the interval then doubles
 
 
 @dataclass
@@ -52,13 +59,39 @@ class Experience:
     steady: set[str] = field(default_factory=set)  # the digests of those that have followed themselves
     obstacles: set[str] = field(default_factory=set)  # that one call has had, which may have imported a module
     checked: set[str] = field(default_factory=set)  # the origins of operations
+    plain: collections.Counter[str] = field(default_factory=collections.Counter)  # the plain calls for each digest
+    results: int = 0  # that all loops have got
+    next_audit: int = _FIRST_AUDIT  # the number of those after which the step is traced again
     warned: set[str] = field(default_factory=set)
     has_advised: bool = False  # on the speed of the source
+
+    def say_once(self, text: str) -> None:
+        if text not in self.warned:
+            self.warned.add(text)
+            say(text)
 
     def warn_once(self, text: str) -> None:
         if text not in self.warned:
             self.warned.add(text)
             warnings.warn_explicit(text, DifferenceWarning, *users_line())
+
+
+_Inputs = tuple[Batch, list[float]]  # a batch with the arrays of its formulas, and the numbers of a trace
+
+
+class Position(NamedTuple):
+    """All that the tracer knows of the state between two steps."""
+
+    moment: Moment
+    counters: dict[Variable, Any]
+
+
+class _Origin(NamedTuple):
+    """All beside the batch and the position that has shaped a trace."""
+
+    subject: Subject
+    unknown: frozenset[Variable]  # whose values only the nodes have
+    outcomes: Outcomes  # of all conditions, also those that Python can test
 
 
 @dataclass
@@ -68,7 +101,13 @@ class Taken:
     batch: Batch
     trace: Trace
     numbers: list[float]  # for Trace.numbers
-    moment: Moment  # after its step
+    start: Position  # before its step
+    end: Position
+
+    @property
+    def moment(self) -> Moment:
+        """That after its step."""
+        return self.end.moment
 
     @property
     def settings(self) -> list[float]:
@@ -92,11 +131,18 @@ class Tracer:
         self.variables = self.subject.variables
         self.names: frozenset[str] = frozenset()  # of all that the step's code may read
         self.traces: list[Trace] = []  # all of the call, the latest last
-        self.seconds = 0.0  # that they have taken
+        self.forms: set[Any] = set()  # of their batches
+        self.latest_taken: collections.deque[Taken] = collections.deque(maxlen=pooling.batches if pooling else 1)
+        self.seconds = 0.0  # that the traces have taken
         self.read: set[Variable] = set()
         self.overwritten: set[Variable] = set()
         self.changes_batches = False  # whether the step writes to the tensors that it gets
 
+        self.outcomes: dict[str, bool] = {}  # the usual one of each condition that the nodes test
+
+        self._origins = weakref.WeakKeyDictionary[Trace, _Origin]()
+        self._widenings: list[Moment] = []  # before each trace that has read places which no earlier one has
+        self._wanted: Outcomes = {}  # for the batch that is being taken
         self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by form
         self._placeholders: dict[Variable, Any] = {}
         self._misses, self._cause = 0, ""
@@ -132,7 +178,31 @@ class Tracer:
         return watch_of(snapshot, self.names, self.subject.lifted)
 
     def moment(self) -> Moment:
-        return Moment(self.watch, self.schedulers)
+        return Moment(self.watch, self.schedulers, len(self._widenings))
+
+    def position(self) -> Position:
+        return Position(self.moment(), self._counters)
+
+    def show(self, moment: Moment, present: Moment | None = None) -> Moment:
+        """Give Python the state of an earlier moment. Return one that also watches what later traces have read."""
+        later = self._widenings[moment.age :]
+        for widening in reversed(later):
+            widening.restore()
+        moment.restore(present.watch if present and not later else None)
+        return Moment(self._watch(self.subject.snapshot()), self.schedulers, len(self._widenings)) if later else moment
+
+    def rewind(self, position: Position) -> None:
+        """Continue from an earlier position, which Python must have already."""
+        self.snapshot = self._update_start = self.subject.snapshot()
+        self._counters, self._next_counters, self._row = dict(position.counters), {}, 0
+        self._latest, self._misses = None, 0
+
+    def set_free(self, paths: Collection[str]) -> None:
+        self.subject.free.update(paths)
+        self._forget_traces()
+
+    def _forget_traces(self) -> None:
+        self._cached = collections.defaultdict(list, {form: [] for form in self._cached})
 
     def changes(self, watch: Watch) -> tuple[Snapshot, list[str], list[str]]:
         """Return the present state, the paths at which it differs from an earlier one, and those of new tensors."""
@@ -140,22 +210,26 @@ class Tracer:
         later = watch_of(now, watch.names, watch.lifted)
         return now, watch.changes(later), watch.replaced_tensors(later)
 
-    def take(self, batch: Batch) -> Taken:
-        self._follow_source()
+    def take(self, batch: Batch, outcomes: Outcomes | None = None) -> Taken:
+        """With `outcomes`, the batch gets a new trace, which has those in place of the usual ones."""
+        self.follow_source()
         if self._row:  # all batches of an update begin with one state
             self._move_to(self._update_start)
         self._update_start = self.snapshot
-        trace, numbers = self._find(batch) or self._record(batch)
+        start, self._wanted = self.position(), {**self.outcomes, **(outcomes or {})}
+        found = self._find(batch) if outcomes is None else None
+        trace, (batch, numbers) = found or self._record(batch)
         self._latest = batch.form, trace
         self._row = (self._row + 1) % (self.subject.pooling.batches if self.subject.pooling else 1)
         if not self._row:
             self._counters = {v: x for v, x in (self._counters | self._next_counters).items() if x is not None}
             self._next_counters = {}
-        return Taken(batch, trace, numbers, self.moment())
+        self.latest_taken.append(Taken(batch, trace, numbers, start, self.position()))
+        return self.latest_taken[-1]
 
     # The Python state
 
-    def _follow_source(self) -> None:
+    def follow_source(self) -> None:
         """Take over what the source of the batches has changed."""
         if not self.traces or self.watch.is_current():
             return
@@ -177,7 +251,7 @@ class Tracer:
 
         if numbers := set(filter(has_numbers, paths)) - self.subject.lifted:
             self.subject.lifted |= numbers
-            self._cached = collections.defaultdict(list, {form: [] for form in self._cached})
+            self._forget_traces()
         others = [path for path in paths if path not in self.subject.lifted]
         return sorted(others, key=lambda path: path in after.places)  # a length names the container itself
 
@@ -192,13 +266,14 @@ class Tracer:
 
     # Known traces
 
-    def _find(self, batch: Batch) -> tuple[Trace, list[float]] | None:
+    def _find(self, batch: Batch) -> tuple[Trace, _Inputs] | None:
         self._extend_steady_trace(batch)
         signature = self.watch.signature
         for trace, before in self._cached.get(batch.form, ()):
-            if self._watch(before).signature == signature and (numbers := self._replay(trace, batch)) is not None:
+            is_suitable = self._watch(before).signature == signature and not contradicts(trace.outcomes, self._wanted)
+            if is_suitable and (inputs := self._replay(trace, batch)):
                 self._misses = 0
-                return trace, numbers
+                return trace, inputs
         return None
 
     def _extend_steady_trace(self, batch: Batch) -> None:
@@ -212,26 +287,28 @@ class Tracer:
                 known.append((trace, trace.after))
                 self.overwritten |= trace.writes.keys() - trace.reads.keys()
 
-    def _replay(self, trace: Trace, batch: Batch, is_new: bool = False) -> list[float] | None:
-        """Do in Python what a trace does, and return its numbers. If a guard fails, nothing has changed."""
+    def _replay(self, trace: Trace, batch: Batch, is_new: bool = False) -> _Inputs | None:
+        """Do in Python what a trace does, and return its inputs. If a guard fails, nothing has changed."""
         known: _scalars.Known = {x: self._counters[v] for v, x in trace.reads.items() if v in self._counters}
-        _give(known, trace.batch_numbers, batch.numbers)
+        plain: Plain = {value: batch.leaves[i] for i, value in trace.arrays.items() if i < len(batch.leaves)}
+        _give(known, plain, trace.batch_numbers, batch.numbers)
         start, self._unforeseen = self.moment() if len(trace.phases) > 1 else None, []
         for phase in trace.phases:
-            if not self._evaluate(trace, phase, known, is_new):
+            if not self._evaluate(trace, phase, known, plain, is_new):
                 if start:
                     start.restore(None if self._unforeseen else self.watch)
                 return None
             if phase.scheduler:
-                self._apply(phase, known)
-                self._step_scheduler(trace, phase, known)
+                self._apply(phase, known, plain)
+                self._step_scheduler(trace, phase, _resolved(phase.arguments, known, plain))
         if is_new or self._watch(trace.after).signature != self.watch.signature:
             self._move_to(trace.after)
-        self._apply(trace.phases[-1], known)
+        self._apply(trace.phases[-1], known, plain)
         self._count(trace, known)
-        return [float(known[value]) for value in trace.numbers]
+        extended = batch.extended({index: plain[value] for index, value in trace.arrays.items()})
+        return extended, [float(known[value]) for value in trace.numbers]
 
-    def _evaluate(self, trace: Trace, phase: Phase, known: _scalars.Known, is_new: bool) -> bool:
+    def _evaluate(self, trace: Trace, phase: Phase, known: _scalars.Known, plain: Plain, is_new: bool) -> bool:
         """Compute the numbers of a phase, and report whether the trace holds for them."""
         if self._unforeseen and not is_new:
             return False
@@ -241,7 +318,15 @@ class Tracer:
                 self._cause = f"{path} keeps changing its type. Let it always be a float"
                 require(not is_new, self._cause)
                 return False
-            _give(known, values, numbers)
+            _give(known, plain, values, numbers)
+        for formula in phase.formulas:
+            if not formula.holds(plain):
+                cause = f"the result of {formula.name} keeps changing its type or its shape"
+                self._cause = f"{formula.line}: {cause}. Compute it where the batches are made"
+                require(not is_new, self._cause)
+                return False
+            if formula.result and not isinstance(plain[formula.result], np.ndarray):
+                _give(known, plain, [formula.result], [plain[formula.result]])
         _scalars.evaluate(trace.scalar_ops, known)
         failed = [guard for guard in phase.guards if known.get(guard.value) != guard.expected]
         if failed and not is_new:
@@ -249,17 +334,17 @@ class Tracer:
             self._cause = f"{failed[0].place}: the step needs the value of a number that keeps changing. {remedy}"
         return is_new or not failed
 
-    def _step_scheduler(self, trace: Trace, phase: Phase, known: _scalars.Known) -> None:
+    def _step_scheduler(self, trace: Trace, phase: Phase, arguments: tuple[Any, ...]) -> None:
         """A scheduler may change more than the lifted numbers. The rest of the trace then holds only if it is new."""
         _private.mark_as_stepped(trace.optimizers)
-        phase.scheduler.step(*_resolved(phase.arguments, known))
+        phase.scheduler.step(*arguments)
         if not self.watch.is_current():
             _, changed, _ = self.changes(self.watch)
             self._unforeseen = [path for path in changed if not path.endswith(_private.HAS_STEPPED)]
 
-    def _apply(self, phase: Phase, known: _scalars.Known) -> None:
+    def _apply(self, phase: Phase, known: _scalars.Known, plain: Plain) -> None:
         for path, effect in phase.effects.items():
-            self.snapshot.places[path].set(_resolved(effect, known))
+            self.snapshot.places[path].set(_resolved(effect, known, plain))
 
     def _count(self, trace: Trace, known: _scalars.Known) -> None:
         """In a pooled update, an optimizer's counters advance once, and others for each batch."""
@@ -274,20 +359,23 @@ class Tracer:
     # New traces
 
     @without_collections()
-    def _record(self, batch: Batch) -> tuple[Trace, list[float]]:
+    def _record(self, batch: Batch) -> tuple[Trace, _Inputs]:
         began = time.monotonic()
         self._misses = self._misses + 1 if batch.form in self._cached else 0
         require(self._misses <= _MOST_MISSES, self._cause)
         self.touching()
-        self._set_counters()
+        self._set_counters(self._counters)
+        watched = len(self.watch.places)
         with self._on_cpu(batch):
             recording, trace = self._new_trace(batch)
         self.snapshot = recording.before
-        numbers = self._replay(trace, batch, is_new=True)
-        assert numbers is not None, "a new trace holds for its own batch"
+        if self.traces and len(self.watch.places) > watched:
+            self._widenings.append(self.moment())
+        inputs = self._replay(trace, batch, is_new=True)
+        assert inputs, "a new trace holds for its own batch"
         self._remember(recording, trace)
         self.seconds += time.monotonic() - began
-        return trace, numbers
+        return trace, inputs
 
     def _on_cpu(self, batch: Batch) -> contextlib.AbstractContextManager[None]:
         if not self.subject.cards:
@@ -297,15 +385,18 @@ class Tracer:
 
     def _new_trace(self, batch: Batch) -> tuple[Recording, Trace]:
         """Call the step, and leave Python as it was before."""
-        recording = Recording(self.subject, batch)
+        recording, unknown = Recording(self.subject, batch, self._wanted), self._unknown(self._counters)
         try:
             recording.run()
-            if recording.find_conversions():
+            while recording.find_stand_ins():
                 recording.undo()
-                recording = Recording(self.subject, batch)
+                recording = Recording(self.subject, batch, self._wanted)
                 recording.run()
-            trace = recording.trace(set(self._counters))
+            trace = recording.trace(unknown)
+            subject = replace(self.subject, free=set(self.subject.free))
+            self._origins[trace] = _Origin(subject, unknown, recording.conditions.outcomes)
             self._admit(recording, trace)
+            self._check(recording, trace)
             self._share_placeholders(trace)
             if self.subject.cards:
                 self.subject.cards.adopt(trace.before, trace.after, self.variables.unnamed)
@@ -314,6 +405,21 @@ class Tracer:
             raise
         recording.undo_in_python()
         return recording, trace
+
+    def _unknown(self, counters: Collection[Variable]) -> frozenset[Variable]:
+        return frozenset(self.variables.written.difference(counters))
+
+    def _check(self, recording: Recording, trace: Trace) -> None:
+        """Compare the program with the recording, and that with a plain call."""
+        experience, origins = self.experience, trace.step(frozenset()).origins
+        needs_plain_call = experience.plain[trace.digest] < _PLAIN_CALLS and recording.is_repeatable
+        plain = _plain.PlainCall(recording) if needs_plain_call and not self.subject.pooling else None
+        if not origins <= experience.checked and not recording.conditions.is_overridden:
+            Check(recording, trace).run(experience.directory())
+            experience.checked |= origins
+        if needs_plain_call:
+            _plain.compare(recording, plain)
+            experience.plain[trace.digest] += 1
 
     def _share_placeholders(self, trace: Trace) -> None:
         """Let the traces for all shapes leave the same gradients and activations, so that each keeps little memory."""
@@ -327,10 +433,10 @@ class Tracer:
         if is_changed:
             trace.after = self.subject.snapshot()
 
-    def _set_counters(self) -> None:
+    def _set_counters(self, counters: dict[Variable, Any]) -> None:
         """Give the tensors the values that the nodes will have, so that the step takes the same branches."""
         with torch.inference_mode():
-            for variable, value in self._counters.items():
+            for variable, value in counters.items():
                 if variable in self.variables.written and (tensor := variable.tensor_in(self.snapshot)) is not None:
                     tensor.data.fill_(value.item())
 
@@ -340,8 +446,13 @@ class Tracer:
         require(recording.obstacle not in experience.obstacles, recording.obstacle)
         if recording.obstacle:
             experience.obstacles.add(recording.obstacle)
-        if recording.recorder.has_halves or recording.batch.has_halves:
-            experience.warn_once("dlnode ignores autocast, GradScaler and types of 16 bits, and trains in float32")
+        self.subject.free.update(trace.copies)
+        if used := sorted(trace.used_paths & self.subject.free):
+            cause = f"the step uses {used[0]}, which the body of the loop changes"
+            raise TranslationError(f"{recording.line_of(used[0])}: {cause}. Let the batch bring it")
+        if recording.has_halves:
+            experience.warn_once("dlnode ignores autocast and types of 16 bits, and trains in float32")
+        self.outcomes = trace.outcomes | self.outcomes
         for variable, start in recording.starts.items():
             if start.numel() == 1 and variable not in self.variables.written:
                 self._counters[variable] = variable.stored(start).flat[0]
@@ -350,12 +461,9 @@ class Tracer:
         self.overwritten |= trace.overwritten
         sources, varying = recording.graph.sources, BATCH | RANDOM | NUMBER
         self.of_batches |= {variable for variable, value in trace.writes.items() if sources[value] & varying}
-        self.changes_batches |= recording.changes_batch
+        self.changes_batches |= bool(recording.changed_tensors)
         self.variables.written |= trace.writes.keys()
         self.variables.require_apart(trace.after, self.read)
-        if not (origins := trace.step(frozenset()).origins) <= experience.checked:
-            Check(recording, trace).run(experience.directory())
-            experience.checked |= origins
 
     def _remember(self, recording: Recording, trace: Trace) -> None:
         """Keep a trace for later batches, once another call of the step has shown that it has no hidden state."""
@@ -367,6 +475,7 @@ class Tracer:
         if self._latest and self._latest[0] == form and self._latest[1].digest == trace.digest and not changed:
             experience.steady.add(trace.digest)
         self.traces = [*self.traces[-_MOST_TRACES:], trace]
+        self.forms.add(form)
 
         lifted, cached = self.subject.lifted, self._cached.pop(form, [])
         others = self._lift([*changed, *trace.phases[-1].effects], trace.before, trace.after)
@@ -387,6 +496,48 @@ class Tracer:
         if len(self._cached) > _MOST_TRACES:
             del self._cached[next(iter(self._cached))]
 
+    # Traces that the nodes do not get
+
+    @contextlib.contextmanager
+    def _trying(self, subject: Subject, batch: Batch, outcomes: Outcomes) -> Iterator[Recording]:
+        """Call the step, and undo that after the block."""
+        began = time.monotonic()
+        with without_collections(), self._on_cpu(batch):
+            recording = Recording(subject, batch, outcomes)
+            try:
+                recording.run()
+                yield recording
+            finally:
+                recording.undo()
+        self.seconds += time.monotonic() - began
+
+    def retrace(self, taken: Taken, free: Collection[str] = ()) -> Trace:
+        """Trace a batch again as its trace was made, perhaps with further numbers free. No tensor's value matters."""
+        origin, present, snapshot = self._origins[taken.trace], self.moment(), self.snapshot
+        subject = replace(origin.subject, free=origin.subject.free.union(free))
+        self.touching()
+        try:
+            taken.start.moment.restore()
+            self.snapshot = taken.start.moment.watch.snapshot
+            self._move_to(taken.trace.before)
+            self._set_counters(taken.start.counters)
+            with self._trying(subject, taken.batch, origin.outcomes) as recording:
+                trace = recording.trace(origin.unknown)
+                if not free and recording.is_repeatable:
+                    _plain.compare(recording)
+            return trace
+        finally:
+            self.snapshot = snapshot
+            present.restore()
+
+    def outcomes_of(self, batch: Batch) -> Outcomes:
+        """Return those that the tensors give now. An error of the step is that of the eager loop."""
+        self.follow_source()
+        self.touching()
+        self._set_counters(self._counters)
+        with self._trying(replace(self.subject, pooling=None), batch, {}) as recording:
+            return recording.conditions.outcomes
+
 
 def _fit(values: list[Value], numbers: list[Any]) -> bool:
     """Report whether the inputs of a trace can hold some numbers. A rate of 1 may have become 0.5."""
@@ -394,12 +545,14 @@ def _fit(values: list[Value], numbers: list[Any]) -> bool:
     return len(values) == len(numbers) and all(are_held)
 
 
-def _give(known: _scalars.Known, values: list[Value], numbers: list[Any]) -> None:
+def _give(known: _scalars.Known, plain: Plain, values: list[Value], numbers: list[Any]) -> None:
     for value, number in zip(values, numbers):
-        known[value] = np.dtype(value.dtype).type(number)
+        known[value], plain[value] = np.dtype(value.dtype).type(number), number
 
 
-def _resolved(x: Any, known: _scalars.Known) -> Any:
+def _resolved(x: Any, known: _scalars.Known, plain: Plain) -> Any:
     if isinstance(x, tuple):
-        return tuple(_resolved(part, known) for part in x)
-    return known[x].item() if isinstance(x, Value) else x
+        return tuple(_resolved(part, known, plain) for part in x)
+    if not isinstance(x, Value):
+        return x
+    return plain[x] if x in plain else known[x].item()

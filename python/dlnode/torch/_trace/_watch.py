@@ -1,20 +1,30 @@
 """Tells quickly whether the Python state that a step reads has changed, and returns to an earlier moment of it."""
 
+import enum
 import gc
 import hashlib
 import itertools
 import operator
 import types
-from typing import Any
+from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
 
 from dlnode.torch import _private
-from dlnode.torch._trace._reach import Place, Scheduler, Snapshot, checksum, is_leaf, numbers_in, restore_all
-
-_SMALL_ARRAY = 1 << 14  # bytes up to which an array of NumPy is compared for each batch
-_SMALL_SET = 1 << 10  # members, likewise
+from dlnode.torch._trace._reach import (
+    ABSENT,
+    Contents,
+    Place,
+    Scheduler,
+    Snapshot,
+    checksum,
+    is_leaf,
+    is_small,
+    numbers_in,
+    restore_all,
+)
 
 
 def schedulers_of(snapshot: Snapshot) -> list[Any]:
@@ -32,68 +42,60 @@ def schedulers_of(snapshot: Snapshot) -> list[Any]:
 def watch_of(snapshot: Snapshot, names: frozenset[str] | None, lifted: frozenset[str]) -> Watch:
     """Return the part that code with some names can read, or else all. The numbers at the paths `lifted` may change."""
     watch: Watch | None = snapshot.latest_watch
-    if not watch or (watch.names, watch.lifted) != (names, lifted):
+    if not watch or (watch.names, watch.lifted, watch.free_count) != (names, lifted, len(snapshot.free)):
         watch = snapshot.latest_watch = Watch(snapshot, names, lifted)
     return watch
 
 
 class Watch:
-    """The part of a snapshot that a step may read.
+    """The part of a snapshot that a step may read, and all lifted numbers.
 
     Two parts with equal `signature` give the step the same trace, since their tensors differ at most in their values.
     """
 
     def __init__(self, snapshot: Snapshot, names: frozenset[str] | None, lifted: frozenset[str]) -> None:
-        self.snapshot, self.names, self.lifted = snapshot, names, lifted
+        self.snapshot, self.names, self.lifted, self.free_count = snapshot, names, lifted, len(snapshot.free)
         self._holders = holders = snapshot.reached(names)
-        places = [place for holder in holders for place in holder.places if place.path]
-        self.numbers = [place for place in places if place.path in lifted and numbers_in(place.value)]
+        self.places = places = [place for holder in holders for place in holder.places if place.path]
+        in_snapshot = (snapshot.places[path] for path in sorted(lifted & snapshot.places.keys()))
+        self.numbers = [place for place in in_snapshot if numbers_in(place.value) and place.path not in snapshot.free]
         with _private.ignoring_subclasses():
             self.descriptions = {place.path: self._describe(place) for place in places}
-        self._sized = [holder.container for holder in holders if holder.is_whole]
-        self._lengths = [holder.length for holder in holders if holder.is_whole]
-        counted = (holder for holder in holders if holder.is_whole and not holder.is_named)
+        self._whole = [holder for holder in holders if holder.is_whole]
+        self._sized, self._lengths = [x.container for x in self._whole], [x.length for x in self._whole]
+        counted = (holder for holder in self._whole if not holder.is_named)
         self.descriptions |= {f"the length of {holder.path}": str(holder.length) for holder in counted}
         self.signature = hashlib.sha256(repr(sorted(self.descriptions.items())).encode()).digest()
 
-        free = {place.path for place in self.numbers}
-        fixed = [place for place in places if place.path not in free and place.is_assignable]
-        in_dicts = [place for place in fixed if isinstance(place.container, dict)]
-        self._dicts, self._keys = [place.container for place in in_dicts], [place.key for place in in_dicts]
-        self._values = [place.value for place in in_dicts]
-        self._others = [place for place in fixed if not isinstance(place.container, dict)]
-        self._contents = [(place.value, held) for place in places if (held := _contents(place.value)) is not None]
-        self._large_arrays = [place for place in places if isinstance(place.value, np.ndarray)]
-        self._leaves = [place.value for place in places if isinstance(place.value, torch.nn.Parameter)]
-        self._are_trained = self._read_trained()
+        changing = {place.path for place in self.numbers}
+        self._fixed = [place for place in places if place.path not in changing and place.is_assignable]
+        self._in_dicts = _Group(dict.get, [place for place in self._fixed if isinstance(place.container, dict)])
+        others = [place for place in self._fixed if not isinstance(place.container, dict)]
+        self._in_tensors = _Group(getattr, [place for place in others if _is_of_tensor(place)])
+        self._others = [place for place in others if not _is_of_tensor(place)]
 
     def _describe(self, place: Place) -> str:
         value = place.value
         if place.path in self.lifted and numbers_in(value):
             return f"numbers {[isinstance(x, (int, np.integer)) for x in numbers_in(value)]}"
+        if isinstance(place.container, Contents):
+            return f"{getattr(place.container.owner, 'shape', '')} {hash(value)}"
         if isinstance(value, torch.Tensor) and not torch.nn.parameter.is_lazy(value):
-            return f"{self.snapshot.path_of(value)} {value.dtype} {tuple(value.shape)} {_trained(value)}"
-        if is_leaf(value) or isinstance(value, (torch.dtype, torch.device)):
+            return f"{self.snapshot.path_of(value)} {value.dtype} {tuple(value.shape)}"
+        if is_leaf(value) or isinstance(value, (torch.dtype, torch.device, enum.Enum)):
             return repr(value)
-        if (contents := _contents(value)) is not None:
-            return f"{getattr(value, 'shape', '')} {hash(contents)}"
         if _is_code(value):
             return f"{getattr(value, '__qualname__', '')} {id(getattr(value, '__code__', None))}"
         return type(value).__name__
-
-    def _read_trained(self) -> list[tuple[bool, int]]:
-        with _private.ignoring_subclasses():
-            return list(map(_trained, self._leaves))
 
     def is_current(self) -> bool:
         """Report quickly whether nothing but the lifted numbers has been assigned since the snapshot."""
         with _private.ignoring_subclasses():
             return (
                 list(map(len, self._sized)) == self._lengths
-                and all(map(operator.is_, map(dict.get, self._dicts, self._keys), self._values))
+                and self._in_dicts.is_current()
+                and self._in_tensors.is_current()
                 and all(place.get() is place.value for place in self._others)
-                and all(_contents(thing) == before for thing, before in self._contents)
-                and self._read_trained() == self._are_trained
             )
 
     def changes(self, later: Watch) -> list[str]:
@@ -108,48 +110,120 @@ class Watch:
 
     def changed_arrays(self) -> list[str]:
         """Return the paths of the arrays of NumPy that are too large for `is_current`, and have other values now."""
-        snapshot, large = self.snapshot, (place for place in self._large_arrays if _contents(place.value) is None)
+        snapshot = self.snapshot
+        large = (p for p in self.places if isinstance(p.value, np.ndarray) and not is_small(p.value))
         return [p.path for p in large if checksum(p.value) != snapshot.progress.get(snapshot.path_of(p.value))]
+
+    def assignments(self) -> list[Change]:
+        """Return all that `is_current` would notice."""
+        resized = [holder for holder in self._whole if len(holder.container) != holder.length]
+        listed = [holder for holder in resized if not isinstance(holder.container, (dict, set))]
+        sequences = [holder for holder in listed if len(holder.places) == holder.length]
+        whole = [Place(x.path, Contents(x.container), None, tuple(p.value for p in x.places), None) for x in sequences]
+        dictionaries = (x for x in resized if isinstance(x.container, dict) and len(x.keys) == x.length)
+        added = [
+            Place(holder.path, holder.container, key, ABSENT, None)
+            for holder in dictionaries
+            for key in holder.container.keys() - holder.keys.union(_private.MODULE_MEMBERS)
+        ]
+        covered = {id(holder.container) for holder in sequences}
+        places = [*whole, *added, *(place for place in self._fixed if id(place.container) not in covered)]
+        with _private.ignoring_subclasses():
+            return [Change(place, now) for place in places if (now := place.get()) is not place.value]
 
     def restore(self) -> None:
         restore_all(self._holders, self.names)
 
 
-def _contents(value: Any) -> Any:
-    """Return a copy of what a small array or set holds, or else None. These change without an assignment."""
-    if isinstance(value, np.ndarray) and value.nbytes <= _SMALL_ARRAY and value.dtype != object:
-        return value.tobytes()
-    return frozenset(value) if isinstance(value, set) and len(value) <= _SMALL_SET else None
+class _Group:
+    """Places that one built-in function can read."""
+
+    def __init__(self, read: Callable[[Any, Any], Any], places: list[Place]) -> None:
+        self.read = read
+        self.owners = [place.container.owner if place.is_virtual else place.container for place in places]
+        self.keys, self.values = [place.key for place in places], [place.value for place in places]
+
+    def is_current(self) -> bool:
+        return all(map(operator.is_, map(self.read, self.owners, self.keys), self.values))
 
 
-def _trained(tensor: torch.Tensor) -> tuple[bool, int]:
-    return tensor.requires_grad, _private.count_hooks(tensor)
+def _is_of_tensor(place: Place) -> bool:
+    return place.is_virtual and isinstance(place.container.owner, torch.Tensor)
 
 
 def _is_code(value: Any) -> bool:
     return isinstance(value, (types.FunctionType, types.BuiltinFunctionType, types.MethodType, type))
 
 
+class Change(NamedTuple):
+    """An assignment that can be repeated. Its place has the earlier value."""
+
+    place: Place
+    value: Any
+
+    @property
+    def is_repeatable(self) -> bool:
+        """Whether the place holds what it did before. The new value may have been computed from that."""
+        now, earlier = self.place.get(), self.place.value
+        return now is earlier or not numbers_in(earlier) or now == earlier
+
+
 class Moment:
     """The Python state that a step may read, between two batches."""
 
-    def __init__(self, watch: Watch, schedulers: list[Any]) -> None:
-        self.watch = watch
-        self._numbers = [place.get() for place in watch.numbers]
+    def __init__(self, watch: Watch, schedulers: list[Any], age: int = 0) -> None:
+        self._watch = watch
+        self.age = age  # how often the watch of its call has grown before
+        self._numbers = [(place, place.get()) for place in watch.numbers]
         self._schedulers = [(scheduler, dict(vars(scheduler))) for scheduler in schedulers]
+
+    @property
+    def watch(self) -> Watch:
+        watch = self._watch
+        if watch.free_count != len(watch.snapshot.free):
+            self._watch = watch_of(watch.snapshot, watch.names, watch.lifted)
+            self._numbers = [pair for pair in self._numbers if pair[0].path not in watch.snapshot.free]
+        return self._watch
 
     def restore(self, present: Watch | None = None) -> None:
         """`present` describes the state now, if that is known."""
         if self.watch is not present:
             self.watch.restore()
-        for place, value in zip(self.watch.numbers, self._numbers):
+        for place, value in self._numbers:
             place.set(value)
         for scheduler, attributes in self._schedulers:
             vars(scheduler).clear()
             vars(scheduler).update(attributes)
 
-    def changed_numbers(self) -> list[str]:
-        """Return the paths of the schedulers and the lifted numbers that have changed since."""
+    def stepped_schedulers(self) -> list[str]:
+        """Return the paths of those that have changed since."""
         stepped = [s for s, before in self._schedulers if any(vars(s).get(k) is not v for k, v in before.items())]
-        numbers = [place.path for place, value in zip(self.watch.numbers, self._numbers) if place.get() != value]
-        return [*(self.watch.snapshot.path_of(s) or f"its {type(s).__name__}" for s in stepped), *numbers]
+        return [self.watch.snapshot.path_of(s) or f"its {type(s).__name__}" for s in stepped]
+
+    def changed_numbers(self) -> list[str]:
+        return [place.path for place, value in self._numbers if place.get() != value] if self.watch.numbers else []
+
+    def changes(self) -> list[Change]:
+        """Return what has been assigned since, so that it can be done again after `restore`."""
+        changes = [] if self.watch.is_current() else self.watch.assignments()
+        numbers = [place._replace(value=value) for place, value in self._numbers if place.get() is not value]
+        for scheduler, before in self._schedulers:
+            attributes = vars(scheduler)
+            changed = (key for key, value in attributes.items() if before.get(key, ABSENT) is not value)
+            numbers += (Place(f"its scheduler's {k}", attributes, k, before.get(k, ABSENT), None) for k in changed)
+        return changes + [Change(place, place.get()) for place in numbers]
+
+    @property
+    def memory(self) -> set[tuple[int, Any]]:
+        """Identifies all that `restore` puts back, and the tensors there. The contents of an object have the key None."""
+        places = [*self.watch.places, *self.watch.numbers]
+        attributes = {(id(vars(scheduler)), key) for scheduler, before in self._schedulers for key in before}
+        containers = {(id(place.container), None) for place in places if not place.name}
+        tensors = {(id(place.value), None) for place in places if isinstance(place.value, torch.Tensor)}
+        return {place.key_of_memory for place in places} | attributes | containers | tensors
+
+
+def repeat(changes: Iterable[Change]) -> None:
+    with _private.ignoring_subclasses():
+        for place, value in changes:
+            place.set(value)

@@ -1,0 +1,164 @@
+"""Reads the batches of a call, and keeps each one until the loop has its result.
+
+A read also notes what the source has assigned in the state of the step. So it can be repeated without the source: when
+the call returns to an earlier batch, and when a later call gets the batches that a loop has left.
+"""
+
+import collections
+import contextlib
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from dlnode._data._waits import Reminder
+from dlnode._refusals import TranslationError
+from dlnode.torch import _private
+from dlnode.torch._sharing import IN_PIECES, Fingerprint, Sharing, reach_of
+from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._code import users_line
+from dlnode.torch._trace._tracer import Tracer
+from dlnode.torch._trace._watch import Change, repeat
+
+_END: Any = object()
+_OWN_REFERENCES = 2  # to an item of a list: that of the list, and the argument of getrefcount
+
+
+class Read(NamedTuple):
+    batch: Batch | None  # None at the end, and with an error
+    error: Exception | None
+    changes: list[Change]
+
+
+class Source:
+    """`reading` surrounds the user's code."""
+
+    def __init__(self, given: Iterable[Any], axis: int, tracer: Tracer, reading: Callable[[], Any]) -> None:
+        self.given, self.axis, self.tracer, self.reading = given, axis, tracer, reading
+        self.reminder = Reminder()
+        self.sharing: Sharing | None = None  # once the first batch has its trace
+        self.is_in_step = False  # whether no batch may be read before the loop has the result of the one before
+        self._items = self.reminder.watching("the call", given)
+        self._reads = collections.deque[Read]()  # whose results the loop has not got
+        self._position = 0  # of the next one that the tracer gets
+
+    def open(self) -> None:
+        self._reads = _take_leftovers(self.given, self.axis)
+        self.reminder.start()
+
+    def close(self) -> None:
+        """Keep for a later call what the loop has not got. Python must have the state of the last result."""
+        self.reminder.close()
+        reads = self._reads
+        if reads and reads[0].batch:
+            self._reads = collections.deque()
+        if isinstance(self.given, Iterator) and reads is not self._reads:
+            reach = reach_of(self.given)
+            parts = {key: part for key, part in reach.parts.items() if part.read() is not self.given}
+            counts = list(map(_private.batches_read, reach.iterators))
+            _leftovers.append(_Leftover(reach.iterators, counts, reads, Fingerprint(parts)))
+
+    def next(self) -> Read:
+        """Return the next read. Python has its changes only if it has a batch."""
+        if self._position == len(self._reads):
+            self._reads.append(self._read())
+        elif self._reads[self._position].batch:
+            self._repeat(self._reads[self._position])
+        self._position += 1
+        return self._reads[self._position - 1]
+
+    def upcoming(self, count: int) -> list[Batch]:
+        """Return the batches from the latest one on, as far as they have been read."""
+        return [read.batch for read in list(self._reads)[self._position - 1 :][:count] if read.batch]
+
+    def _read(self) -> Read:
+        tracer, batch, error = self.tracer, None, None
+        moment = tracer.moment() if tracer.traces else tracer.first_moment
+        try:
+            with self._watching("the source of the batches", "the loop", bool(self._reads)), self.reading():
+                item = next(self._items, _END)
+                batch = None if item is _END else Batch(item, self.axis)
+        except Exception as raised:
+            batch, error = None, raised
+        changes = moment.changes()
+        if changes and not batch:
+            moment.restore()
+        return Read(batch, error, changes)
+
+    def _repeat(self, read: Read) -> None:
+        if stale := [change.place.path for change in read.changes if not change.is_repeatable]:
+            cause = f"the source of the batches has changed {stale[0]} ahead of the loop, from another value"
+            raise TranslationError(f"{users_line().quoted}: {cause}. Let the batch bring that value")
+        repeat(read.changes)
+
+    def find_sharing(self) -> str:
+        """Return the path of something that the source shares with the loop, if there is any."""
+        self.sharing = Sharing(self.given, lambda: self.tracer.moment().memory)
+        return self.sharing.shared
+
+    def in_body(self) -> Any:
+        """Return a context manager for the body of the loop."""
+        is_ahead = any(read.batch for read in self._reads)
+        return self._watching("the body of the loop", "the source of the batches", is_ahead)
+
+    def _watching(self, who: str, other: str, is_ahead: bool) -> Any:
+        return self.sharing.unchanged_by(who, other) if self.sharing and is_ahead else contextlib.nullcontext()
+
+    def confirm(self, count: int) -> None:
+        """Forget the first batches, whose results the loop gets now."""
+        for _ in range(count):
+            self._reads.popleft()
+        self._position -= count
+
+    def rewind(self) -> None:
+        """Begin again with the first batch whose result the loop has not got."""
+        self._position = 0
+
+    def pass_end(self) -> None:
+        """Do what the source has done after its last batch, now that the loop asks for a further result."""
+        if self._reads and not self._reads[0].batch:
+            repeat(self._reads.popleft().changes)
+
+
+@dataclass(eq=False)
+class _Leftover:
+    """What a call has read from an iterator in vain."""
+
+    iterators: list[Any]  # that one, and those that it takes its items from
+    counts: list[int | None]  # of the batches of each, if it belongs to a DataLoader
+    reads: collections.deque[Read]
+    state: Fingerprint | None  # of all that they have used; None once no call can get the reads
+
+    def forget_unused(self) -> None:
+        """Let go of the outer iterators that nothing else refers to, and of one that a DataLoader has restarted."""
+        while self.iterators:
+            is_restarted = self.counts[0] and not _private.batches_read(self.iterators[0])
+            if sys.getrefcount(self.iterators[0]) > _OWN_REFERENCES and not is_restarted:
+                return
+            self.reads.clear()
+            self.state = None
+            del self.iterators[0], self.counts[0]
+
+
+_leftovers: list[_Leftover] = []  # an iterator may outlive its cluster
+
+
+def _take_leftovers(source: Any, axis: int) -> collections.deque[Read]:
+    for leftover in _leftovers:
+        leftover.forget_unused()
+    _leftovers[:] = [leftover for leftover in _leftovers if leftover.iterators]
+    own = set(map(id, reach_of(source).iterators)) if _leftovers and isinstance(source, Iterator) else set()
+    leftover = next((each for each in _leftovers if not own.isdisjoint(map(id, each.iterators))), None)
+    if not leftover:
+        return collections.deque()
+    if leftover.iterators[0] is not source or not leftover.state:
+        cause = "an earlier call has read batches of this iterator ahead, and only the same iterator can return them"
+        raise TranslationError(f"{users_line().quoted}: {cause}. Give both calls the same one. Or: {IN_PIECES}")
+    if changed := leftover.state.changed():
+        cause = f"an earlier call has read batches ahead, and {leftover.state.parts[changed[0]].path} has changed since"
+        raise TranslationError(f"{users_line().quoted}: {cause}. {IN_PIECES}, in place of leaving the loop")
+    _leftovers.remove(leftover)
+    for read in leftover.reads:
+        if read.batch:
+            read.batch.axis = axis
+    return leftover.reads

@@ -1,0 +1,57 @@
+"""Traces a step again, to learn what no watch can tell: whether the state that it reads has changed unseen."""
+
+import dataclasses
+from collections.abc import Collection, Iterable
+from typing import Any
+
+from dlnode._graph._functions import Op
+from dlnode._graph._prune import all_ops
+from dlnode._refusals import TranslationError
+from dlnode.torch._trace._code import line_of
+from dlnode.torch._trace._steps import Trace
+from dlnode.torch._trace._tracer import Taken, Tracer
+
+_MOST_AUDITED = 4  # traces of different code, of which one audit takes the latest
+
+
+def latest_of_each_kind(batches: Iterable[Taken]) -> list[Taken]:
+    """Return a batch for each of the branches that the step has taken last."""
+    latest: dict[str, Taken] = {}
+    for taken in batches:
+        latest.pop(taken.trace.structure, None)
+        latest[taken.trace.structure] = taken
+    return list(latest.values())[-_MOST_AUDITED:]
+
+
+def audit(tracer: Tracer, batches: Iterable[Taken]) -> None:
+    """Raise TranslationError unless the step still does with some batches what their traces do."""
+    for taken in batches:
+        earlier, now = dataclasses.replace(taken.trace), tracer.retrace(taken)  # a copy has no cached digest
+        if earlier.digest != now.digest:
+            where = _first_difference(earlier, now) or line_of("", [], tracer.subject.step)
+            cause = "something that the step reads has changed during the call, in a place that dlnode cannot watch"
+            raise TranslationError(f"{where}: {cause}. Let the batch bring that value, or change it between two calls")
+
+
+def _first_difference(earlier: Trace, now: Trace) -> str:
+    """Return the origin of an operation that only one of two traces has."""
+    lists = [list(all_ops(trace.step(frozenset()).function)) for trace in (earlier, now)]
+    return next((new.origin for old, new in zip(*lists) if _described(old) != _described(new)), "")
+
+
+def _described(op: Op) -> tuple[Any, ...]:
+    attributes = op.attributes["data"].tobytes() if op.code == "constant" else repr(op.attributes)
+    return op.code, op.origin, attributes, [result.shape for result in op.results]
+
+
+def set_free(tracer: Tracer, paths: Collection[str], batches: list[Taken]) -> bool:
+    """Let the loop's body change some numbers from now on, unless the traces of some batches use one of them."""
+    examples = {taken.trace.structure: taken for taken in batches}
+    traces = {structure: tracer.retrace(taken, paths) for structure, taken in examples.items()}
+    free = set(paths).union(*(trace.copies for trace in traces.values()))
+    if any(trace.used_paths & free for trace in traces.values()):
+        return False
+    for taken in batches:
+        taken.trace.copies |= traces[taken.trace.structure].copies
+    tracer.set_free(free)
+    return True

@@ -1,0 +1,127 @@
+"""Lets signal handlers and other threads use the model only at times when a call can give it a true state."""
+
+import contextlib
+import signal
+import threading
+import types
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from dlnode._run import _states
+
+_SIGNALS = [number for number in signal.Signals if number.name != "SIGCHLD"]  # a DataLoader watches its workers by that
+
+
+class _Handler:
+    """Stands in for a handler of the user's during a call."""
+
+    def __init__(self, turns: Turns, own: Callable[..., Any]) -> None:
+        self.turns, self.own = turns, own
+
+    def __call__(self, number: int, frame: types.FrameType | None) -> None:
+        self.turns.handle(lambda: self.own(number, frame), frame)
+
+
+class Turns:
+    """A call has the turn unless the user's code runs. `visiting` surrounds a handler outside of the loop's body."""
+
+    def __init__(self, visiting: Callable[[], contextlib.AbstractContextManager[None]]) -> None:
+        self.visiting = visiting
+        self._condition = threading.Condition()
+        self._owner: int | None = None  # the thread of the call, while it has the turn
+        self._uses = 0  # that are running or waiting
+        self._accepts_signals = self._has_ended = False
+        self._deferred: list[Callable[[], Any]] = []
+
+    def take(self) -> None:
+        """Wait for the uses that have begun. Later ones wait for the call."""
+        if self._has_ended:
+            return
+        self._accepts_signals = False
+        with self._condition:
+            self._condition.wait_for(lambda: not self._uses)
+            self._owner = threading.get_ident()
+
+    def give(self) -> None:
+        with self._condition:
+            self._owner = None
+            self._condition.notify_all()
+        self._accept_signals()
+
+    @contextlib.contextmanager
+    def given(self) -> Iterator[None]:
+        """Surround code of the user's."""
+        try:
+            self.give()
+            yield
+        finally:
+            self.take()
+
+    @contextlib.contextmanager
+    def waiting(self) -> Iterator[None]:
+        """Surround a wait for the nodes, which may be longer than a preempted machine has."""
+        try:
+            self._accept_signals()
+            yield
+        finally:
+            self._accepts_signals = False
+
+    @contextlib.contextmanager
+    def using(self) -> Iterator[None]:
+        """Surround the loading of a state for any code of the user's."""
+        is_main = threading.current_thread() is threading.main_thread()
+        accepted = self._accepts_signals
+        if is_main:
+            self._accepts_signals = False
+        with self._condition:
+            self._uses += 1
+            try:
+                self._condition.wait_for(lambda: self._owner in (None, threading.get_ident()))
+                yield
+            finally:
+                self._uses -= 1
+                self._condition.notify_all()
+                if is_main:
+                    self._accepts_signals = accepted
+
+    # Signals
+
+    def watch_signals(self) -> None:
+        """Stand before each handler that the user has installed so far."""
+        for number, handler in _handlers():
+            if not isinstance(handler, _Handler):
+                signal.signal(number, _Handler(self, handler))
+
+    def end(self) -> None:
+        """Give the turn away for good."""
+        for number, handler in _handlers():
+            if isinstance(handler, _Handler) and handler.turns is self:
+                signal.signal(number, handler.own)
+        self.visiting, self._has_ended = contextlib.nullcontext, True
+        self.give()
+
+    def handle(self, handler: Callable[[], Any], frame: types.FrameType | None) -> None:
+        self._deferred.append(handler)
+        if self._accepts_signals and not _is_changing_states(frame):
+            self._accept_signals()
+
+    def _accept_signals(self) -> None:
+        self._accepts_signals = False
+        while self._deferred:
+            with self.visiting():
+                self._deferred.pop(0)()
+        self._accepts_signals = True
+
+
+def _handlers() -> list[tuple[int, Any]]:
+    if threading.current_thread() is not threading.main_thread():
+        return []
+    pairs = ((number, signal.getsignal(number)) for number in _SIGNALS)
+    return [(number, each) for number, each in pairs if callable(each) and each is not signal.default_int_handler]
+
+
+def _is_changing_states(frame: types.FrameType | None) -> bool:
+    """A wait for the nodes also keeps their checkpoints, from which a handler would get its state."""
+    while frame and frame.f_globals is not vars(_states):
+        frame = frame.f_back
+    return frame is not None
