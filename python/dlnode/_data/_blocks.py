@@ -5,7 +5,9 @@ import contextlib
 import io
 import os
 import shutil
+import sys
 import time
+import weakref
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -102,7 +104,10 @@ class Writer:
         self.first = 0  # its first batch
         self.programs: set[bytes] = set()  # the hash of each program that this process has written
         self.sealed_at = self.released_at = 0.0
+        self.first_kept = 0  # the feed had all batches from this one on when it was opened
+        self.image_bytes = self.bytes = 0  # that this process has written: of float32 with several axes, and in all
         self._keep_blocks()
+        _writers.add(self)
 
     def _path(self, first: int) -> Path:
         return self.directory / f"{first:012d}.block"
@@ -115,27 +120,36 @@ class Writer:
         paths = sorted(self.directory.glob("[0-9]*.block"))
         firsts = [int(path.stem) for path in paths]
         start = max((first for first in firsts if first <= self.position.batches), default=0)
+        end = 0  # of the blocks that are kept so far
         for first, path in zip(firsts, paths):
-            if first < start or self._read(path):  # a rollback may need the earlier ones
+            batches = self._verified(path)
+            if batches and (first < start or self._continue(batches)):  # a rollback may need the earlier ones
                 self.blocks.append(first)
+                self.first_kept, end = self.first_kept if first == end else first, batches[-1].number + 1
             else:
                 path.unlink()
+        if end < self.position.batches:
+            self.first_kept = self.position.batches
 
-    def _read(self, path: Path) -> bool:
-        """Advance the position through a block, if that is intact and continues it."""
-        at, saves = self.position, []
+    def _verified(self, path: Path) -> list[_encoding.Entry]:
+        """Return the batches of a block, or none unless it is intact."""
         try:
-            for batch in _encoding.decode(path.read_bytes(), self.layout.widths):
-                if batch.number < at.batches:
-                    continue
-                if (batch.number, batch.previous) != (at.batches, at.hash):
-                    return False
-                if batch.program and hash_of([self._program_path(batch.program).read_bytes()]) != batch.program:
-                    return False
-                at = self.layout.after(at, batch.flags, batch.rate, batch.hash)
-                saves += [at.batches] if batch.flags & Flags.SAVES else []
-        except (FileNotFoundError, ValueError):  # a power failure has truncated it, or has lost its program
-            return False
+            batches = list(_encoding.decode(path.read_bytes(), self.layout.widths))
+            names = {batch.program for batch in batches if batch.program}
+            return batches if all(hash_of([self._program_path(name).read_bytes()]) == name for name in names) else []
+        except FileNotFoundError, ValueError:  # a power failure has truncated it, or has lost its program
+            return []
+
+    def _continue(self, batches: list[_encoding.Entry]) -> bool:
+        """Advance the position through the batches of a block, if they continue it."""
+        at, saves = self.position, []
+        for batch in batches:
+            if batch.number < at.batches:
+                continue
+            if (batch.number, batch.previous) != (at.batches, at.hash):
+                return False
+            at = self.layout.after(at, batch.flags, batch.rate, batch.hash)
+            saves += [at.batches] if batch.flags & Flags.SAVES else []
         self.position = at
         self.saves += saves
         return True
@@ -164,6 +178,8 @@ class Writer:
         """Append a result of `Tensors.divided`."""
         program = self._name_of(batch.program) if batch.program else b""
         self.unsaved_bytes += sum(array.nbytes for array in batch.arrays)
+        self.bytes += sum(array.nbytes for array in batch.arrays)
+        self.image_bytes += sum(array.nbytes for array in batch.arrays if array.dtype == "float32" and array.ndim > 2)
         self.unsaved_batches += 1
         if self.unsaved_bytes >= self.save_bytes or self.unsaved_batches >= _SAVE_BATCHES:
             flags |= Flags.SAVES
@@ -222,3 +238,16 @@ class Writer:
         if file:
             file.raw.close()
             Path(file.name).unlink(missing_ok=True)
+
+
+def _disown_blocks() -> None:
+    """A fork that exits would otherwise write its copy of the buffer to the block of its parent."""
+    for writer in _writers:
+        file, writer.file = writer.file, None
+        if file:
+            file.raw.close()
+
+
+_writers: weakref.WeakSet[Writer] = weakref.WeakSet()
+if sys.platform != "win32":
+    os.register_at_fork(after_in_child=_disown_blocks)

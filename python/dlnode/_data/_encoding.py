@@ -92,6 +92,7 @@ class Entry(NamedTuple):
     flags: int
     rate: float
     program: bytes = b""  # the hash of the one that it names
+    vectors: Sequence[Any] = ()  # the values of each tensor
 
 
 def hash_of(parts: Iterable[Any]) -> bytes:
@@ -167,7 +168,7 @@ def _read_tensors(fields: _Fields, number: int) -> Entry:
     for first in range(0, samples, part_samples):
         if _hash_of_part(vectors, samples, first, part_samples) != head.hash():
             raise ValueError("the values of a batch do not match their hash")
-    return Entry(number, previous, digest, flags, rate, program)
+    return Entry(number, previous, digest, flags, rate, program, vectors)
 
 
 def _verify(hashed: Iterable[Any], digest: bytes) -> None:

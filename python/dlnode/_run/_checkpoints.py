@@ -40,7 +40,7 @@ def newest_first(run: Path) -> Iterator[tuple[Path, Json]]:
     for path in sorted(run.glob("checkpoints/*/[0-9]*/meta.json"), key=lambda path: path.parent.name, reverse=True):
         try:
             yield path.parent, meta(path.parent)
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             continue
 
 
@@ -49,12 +49,12 @@ def is_intact(checkpoint: Path) -> bool:
     try:
         stored = [file for file in manifest(checkpoint)["files"] if (checkpoint / file["name"]).exists()]
         has_parts = weights(checkpoint).exists() and (checkpoint / "state.safetensors").exists()
-        return has_parts and all(_sha256(checkpoint / file["name"]) == file["sha256"] for file in stored)
-    except (OSError, ValueError, KeyError):
+        return has_parts and all(sha256(checkpoint / file["name"]) == file["sha256"] for file in stored)
+    except OSError, ValueError, KeyError, TypeError:
         return False
 
 
-def _sha256(path: Path) -> str:
+def sha256(path: Path) -> str:
     digest = hashlib.sha256()
     with path.open("rb") as file:
         while chunk := file.read(_CHUNK_BYTES):

@@ -21,6 +21,8 @@ from dlnode._messages import say
 _QUIET_SECONDS = 3.0
 _GRACE_SECONDS = 60.0
 
+_SIGKILL = 9  # which the module signal lacks on Windows
+
 
 class ProgramError(RuntimeError):
     """The dlnode program has failed. `returncode` is its exit code."""
@@ -75,7 +77,10 @@ class Child:
         """Wait for the end of the program, and return its exit code and its messages."""
         code = self.process.wait()
         self._messages.seek(0)
-        return ProgramError(self._messages.read().decode(errors="replace"), code)
+        messages = self._messages.read().decode(errors="replace")
+        if code == -_SIGKILL:
+            messages += "dlnode was killed by SIGKILL, as the kernel does when memory is short"
+        return ProgramError(messages, code)
 
     def check(self) -> None:
         """Wait for the end of the program. Raise ProgramError if it has failed."""

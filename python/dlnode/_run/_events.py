@@ -79,6 +79,10 @@ class Events:
         self._epoch = self._version = 0  # the latest ones up to which the nodes have sent the logs of the batches
         self._has_ended = False
 
+    @property
+    def has_exited(self) -> bool:
+        return self._training.has_exited
+
     def read(self, work: Callable[[], bool] | None = None) -> Iterator[Event]:
         """Yield the unread events. Raise ProgramError if the program fails.
 

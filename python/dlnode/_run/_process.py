@@ -114,6 +114,10 @@ class Training:
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
 
+    @property
+    def has_exited(self) -> bool:
+        return self._child.process.poll() is not None
+
     def _read(self) -> None:
         """Empty the pipe, so that a slow caller of `reports` does not make the program drop lines."""
         lines = io.BufferedReader(self._child.output)

@@ -52,9 +52,14 @@ class States:
         _remove(self.directory)
 
     def find_base(self) -> None:
-        """Take the base that a process has left which did not close its states."""
-        if found := max(self.directory.glob("base/**/meta.json"), default=None):
+        """Take the base that a process has left which did not close its states, unless that is damaged."""
+        found = max(self.directory.glob("base/**/meta.json"), default=None)
+        if found and _checkpoints.is_intact(found.parent):
             self._note_base(found.parent)
+
+    def forget_base(self) -> None:
+        """Make the initial state the base."""
+        self.base, self.base_step, self.base_batches = None, 0, 0
 
     def keep_epoch(self, state: Path) -> None:
         """Move the state at the end of an epoch here. It is the new base, unless the run has resumed after it."""
@@ -75,7 +80,7 @@ class States:
             try:
                 for source in {path, start} if start.exists() else {path}:
                     shutil.copytree(source, new / source.name, copy_function=link_or_copy)
-            except (FileNotFoundError, shutil.Error):  # it was just pruned, so a newer one exists
+            except FileNotFoundError, shutil.Error:  # it was just pruned, so a newer one exists
                 continue
             if _checkpoints.is_intact(new / path.name):
                 self._set_base(new / path.name)

@@ -97,6 +97,7 @@ class Workspace:
 
     def __init__(self, path: str | os.PathLike[str] | None) -> None:
         self.is_private = path is None
+        self._owner = os.getpid()  # a fork leaves all files to that process
         given = platformdirs.user_cache_path() / "dlnode" / "fits" if path is None else Path(path)
         self.path = given.expanduser().absolute()
         self.runs: list[Run] = []  # that this fit has taken or added
@@ -145,6 +146,8 @@ class Workspace:
         return self
 
     def __exit__(self, kind: Any, error: BaseException | None, traceback: TracebackType | None) -> None:
+        if os.getpid() != self._owner:
+            return
         run = next((run for run in self.runs if error and run.has_work), None)
         self.close(has_work=run is not None)
         if error and run:
@@ -206,6 +209,12 @@ class Workspace:
                 needed |= {run.path.name, run.follows}
         return [run for run in runs if run.path.name in needed and (run.result is None or run.path not in _completed)]
 
+    def killed_private_runs(self) -> list[Run]:
+        """For a private directory, return the runs on other machines that killed fits have left beside it."""
+        pattern = os.path.join(glob.escape(str(self.path.parent)), "*", "fit-*", "machines.json")
+        paths = (Path(record).parent for record in glob.glob(pattern) if self.is_private)
+        return [run for path in paths if not _locks.is_held(path / _LOCK) for run in read_runs(path)]
+
     def finished(self) -> list[Run]:
         """Return the runs that have their results, the newest first."""
         runs = reversed(read_runs(self.path))
@@ -250,6 +259,11 @@ class Workspace:
         lock = self._locks.enter_context(contextlib.ExitStack())
         self._releases[run] = lock.close
         return lock.enter_context(_locks.holding(run / _LOCK))
+
+    def release(self, run: Run) -> None:
+        """Leave a run that this fit has taken to any other."""
+        self.runs.remove(run)
+        self._releases.pop(run.path)()
 
     def discard(self, run: Run) -> None:
         """Delete a run of this fit that has nothing left that the user lacks."""

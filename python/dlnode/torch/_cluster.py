@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import os
 import weakref
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -14,6 +15,7 @@ from dlnode._run._workspace import Workspace
 from dlnode.torch._call import Call
 from dlnode.torch._cuda._stand_ins import standing_in
 from dlnode.torch._jobs import Jobs
+from dlnode.torch._runs._finished import uncaught_error
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._tracer import Experience
 
@@ -98,9 +100,9 @@ class Cluster(Options):
         if not isinstance(axis, int) or axis < 0:
             raise ValueError(f"batch_axis={axis!r} is not allowed (want an integer of at least 0)")
         self._open()
-        if not self._session:
+        if not self._session or not self._session.is_own:
             self._session = _Session(self.updated())
-            self._finalizer = weakref.finalize(self, self._session.close, None)
+            self._finalizer = weakref.finalize(self, self._session.close_unclosed)
         begin = functools.partial(self._session.begin, step, batches, axis, is_training)
         self._session.unstarted += 1
         return self._results(self._session, begin)
@@ -114,6 +116,7 @@ class Cluster(Options):
                 if call.is_done and call.model_sha256:
                     self.model_sha256 = call.model_sha256
                 was_done = call.is_done
+                session.settle(call)
                 yield result
                 if call.is_done and not was_done:
                     remedy = "Train on itertools.islice(batches, n) at a time, and make the other call in between"
@@ -125,6 +128,7 @@ class _Session:
     """What a cluster has between its first call and its end."""
 
     def __init__(self, options: Options) -> None:
+        self._owner = os.getpid()
         self.workspace = Workspace(options.dir)
         self.jobs, self.experience = Jobs(options, self.workspace), Experience(lambda: self.workspace.scratch)
         self.unstarted = 0  # the calls whose results nobody has asked for
@@ -132,13 +136,34 @@ class _Session:
         self._call: Call | None = None
         self._failure: BaseException | None = None  # of a call that the loop has left, which has no caller
 
-    def begin(self, *arguments: Any) -> Call:
+    @property
+    def is_own(self) -> bool:
+        """Whether this process has started it. A fork leaves the nodes and all files to that process."""
+        return os.getpid() == self._owner
+
+    def begin(self, step: Callable[[Any], Any], *arguments: Any) -> Call:
         if self._is_closed:
             raise ValueError("the cluster was closed before the results of its call were read. Read them within `with`")
         self.unstarted -= 1
         self._end_call()
-        self._call = Call(self.jobs, self.experience, *arguments)
-        return self._call
+        self.jobs.begin_call(step)
+        lag = self.jobs.lag
+        lag.wire.disarm()
+        try:
+            call = self._call = Call(self.jobs, self.experience, step, *arguments)
+        finally:
+            lag.wire.arm()
+        if self.jobs.shelf:
+            call.objects.tripwire.outer = lag.wire
+            lag.begin_call(lambda: call.tracer.traces)
+        return call
+
+    def settle(self, call: Call) -> None:
+        """Once a call has given the user's objects back, watch what the script does with them."""
+        tripwire = call.objects.tripwire
+        if call.is_done and tripwire.outer:
+            tripwire.outer = None
+            self.jobs.lag.end_call(call.tracer.subject.snapshot, (tensor for tensor, _ in tripwire.tensors))
 
     @contextlib.contextmanager
     def leaving(self, call: Call) -> Iterator[None]:
@@ -147,26 +172,37 @@ class _Session:
             yield
         except GeneratorExit:
             try:
-                call.abandon()
+                if self.is_own:
+                    call.abandon()
             except BaseException as error:
                 self._failure = error
                 call.objects.fail_on_use(error)
             raise
+        finally:
+            self.settle(call)
 
     def _end_call(self, has_failed: bool = False) -> None:
         call, failure, self._call, self._failure = self._call, self._failure, None, None
         if call:
             call.objects.tripwire.disarm()
-            call.abandon(has_failed)
+            try:
+                call.abandon(has_failed)
+            finally:
+                self.settle(call)
         if failure and not has_failed:
             raise failure
 
+    def close_unclosed(self) -> None:
+        self.close(uncaught_error())
+
     def close(self, error: BaseException | None) -> None:
-        """Keep a run only if an error has interrupted its call, so that a restarted script can resume that."""
+        """After an error, keep all by which a restarted script can go on."""
         self._is_closed = True
+        if not self.is_own:
+            return
         with contextlib.ExitStack() as stack:
             stack.callback(self.workspace.__exit__, type(error), error, None)
-            stack.callback(self.jobs.end, keeps_call=bool(error) and not isinstance(error, TranslationError))
+            stack.push(lambda _, failure, __: self.jobs.close(error or failure))
             self._end_call(has_failed=bool(error))
         if self.unstarted and not error:
             cause = "train and evaluate compute nothing until their results are read, as map does"

@@ -5,12 +5,12 @@ nothing else of the run (`feed.calls`). So a run serves any call whose values it
 """
 
 import collections
-import hashlib
-import json
+import contextlib
+import functools
 import shlex
 import tempfile
 import weakref
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -25,17 +25,25 @@ from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._refusals import TranslationError, require
 from dlnode._run import _gain, _job_file
+from dlnode._run._child import ProgramError
 from dlnode._run._options import Options
 from dlnode._run._pooling import Pooling
 from dlnode._run._probe import plan_step
 from dlnode._run._tensors import save_arrays
-from dlnode._run._workspace import Workspace
-from dlnode.torch._journal import Journal
-from dlnode.torch._nodes import Form, Nodes, Slot
+from dlnode._run._workspace import Run, Workspace
+from dlnode.torch._nodes import Nodes, Outcome
+from dlnode.torch._runs import _interrupted
+from dlnode.torch._runs._finished import Candidate, End, Shelf
+from dlnode.torch._runs._identity import Identity, hash_of_code, hash_of_json, hash_of_tensors, this_tracer
+from dlnode.torch._runs._journal import DamageError, Head, Journal
+from dlnode.torch._runs._lag import Lag
+from dlnode.torch._runs._old_journal import COMPARED_UPDATES, OldJournal
+from dlnode.torch._runs._replay import Replay
+from dlnode.torch._runs._slots import Form, Slot, State, digests_of
 from dlnode.torch._trace._steps import FILLER, MOST_LOGS, Layout, Step, Variable, idle_program
 from dlnode.torch._updates import Update
 
-VERSION = 1001  # of the rules by which this front end writes and recognizes its runs; those of Keras count from 1
+__all__ = ["Demand", "Jobs", "digests_of"]
 
 _LEAST_ROOM = 16  # for results, so that most steps of `evaluate` fit the run of a `train`
 _EVALUATED_BYTES, _EVALUATED_SAMPLES = 32 << 20, 1024  # of the batches for which a run has room, likewise
@@ -43,21 +51,12 @@ _CONSTANT_BYTES = 1 << 20  # of the tensors that `evaluate` reads beside those o
 _HISTORY_VALUES = 200_000  # that the state of a run may collect, since it keeps the last results of each call
 
 
-def digest_of(tensor: torch.Tensor) -> str:
-    return hashlib.sha256(tensor.detach().contiguous().numpy().reshape(-1).view("uint8")).hexdigest()
-
-
-def digests_of(variables: list[Variable]) -> dict[Variable, str]:
-    valued = {variable: variable.value for variable in variables if variable.value is not None}
-    with ThreadPoolExecutor() as pool:
-        return dict(zip(valued, pool.map(digest_of, valued.values())))
-
-
 class Demand:
     """What a run needs for the next updates of a call, and for all later ones that are like them."""
 
     def __init__(self, updates: list[Update], is_training: bool) -> None:
         self.first, self.is_training = updates[0], is_training
+        self.updates = updates[:COMPARED_UPDATES]
         counts = collections.Counter(step for update in updates for step in update.steps)
         self.variables = list(dict.fromkeys(variable for step in counts for variable in step.variables))
         self.written = {variable for step in counts for variable in step.writes}
@@ -78,11 +77,13 @@ class Demand:
             self._covered.add(step)
         return True
 
-    def key(self, plan: Json) -> str:
-        """Return a hash by which a restarted script recognizes this call, apart from its data."""
-        values = [self.digests.get(variable) for variable in self.variables]
-        text = json.dumps([values, self.main.digest, self.first.batches[0].settings, plan["batch"], plan.get("sync")])
-        return hashlib.sha256(text.encode()).hexdigest()
+    def identity(self, plan: Json, code: str) -> Identity:
+        """Return that by which a repeated script recognizes this call."""
+        paths, values = [v.path for v in self.variables], [self.digests.get(v) for v in self.variables]
+        key = hash_of_json(
+            [values, self.main.computation, self.first.batches[0].settings, plan.get("batch"), plan.get("sync")]
+        )
+        return Identity(key, this_tracer(), code, paths, values, hash_of_tensors(self.first), self.is_training)
 
 
 def _trained(step: Step) -> list[tuple[int, ...]]:
@@ -101,14 +102,51 @@ class Jobs:
         self._said: set[str] = set()
         self._explained: set[Path] = set()  # the interrupted runs of which the user knows why they do not resume
         self._has_started = False
+        self._code = ""  # as in the Identity of the running call
+        self._stopped: Run | None = None  # the latest with a call that the loop has left, perhaps by an error
+        self.shelf = None if workspace.is_private else Shelf(workspace)
+        self.lag = Lag(self._need_state)
+        _interrupted.remove_useless(workspace)
 
-    def end(self, keeps_call: bool = False) -> None:
+    def begin_call(self, step: Callable[[Any], Any]) -> None:
+        options = self.options
+        self._code = hash_of_json([hash_of_code(step), options.machines, options.link, options.microbatch])
+
+    def close(self, error: BaseException | None) -> None:
+        """Stop the nodes. After an error, all stays that a repeated script can use."""
+        has_failed = True
+        try:
+            if self.lag and not error:
+                self.lag.use("the cluster ends")
+            has_failed = bool(error)
+        finally:
+            self.lag.close()
+            self._end(keeps_call=has_failed and not isinstance(error, TranslationError))
+            if self.shelf:
+                self.shelf.close(has_failed)
+        if not has_failed:
+            self._keep_stopped(None)
+            self._stop_waiting()
+
+    def _end(self, keeps_call: bool) -> None:
         """Stop the nodes, and delete their run. With `keeps_call`, it stays if it has a call that can be resumed."""
         if nodes := self.nodes:
             self.nodes = None
-            nodes.stop()
-            if not (keeps_call and Journal.read(nodes.run.path)) and not nodes.run.is_remote:
-                self.workspace.discard(nodes.run)
+            nodes.close()
+            if keeps_call and _interrupted.has_call(nodes.run):
+                _interrupted.stop_machines(nodes.run)
+                self._keep_stopped(nodes.run)
+            else:
+                _interrupted.remove(self.workspace, nodes.run)
+
+    def _keep_stopped(self, run: Run | None) -> None:
+        earlier, self._stopped = self._stopped, run
+        if earlier:
+            _interrupted.remove(self.workspace, earlier)
+
+    def _stop_waiting(self) -> None:
+        if self.shelf or self.options.placement.is_remote:
+            _interrupted.stop_waiting(self.workspace)
 
     def nodes_for(self, demand: Demand, seed: int | None) -> Nodes:
         """Return nodes that have begun an epoch for some updates."""
@@ -116,17 +154,44 @@ class Jobs:
         remedy = "Use smaller batches, or return less, such as a count in place of the outputs"
         require(demand.room <= most, f"the step returns {demand.room - 1} values, want fewer than {most}. {remedy}")
         self._largest, self._room = max(self._largest, demand.size), max(self._room, demand.room)
-        key = demand.key(self._plan(demand)) if demand.is_training else ""
-        if key and self._resume(demand, key):
-            assert self.nodes, "they have just been started"
-            return self.nodes
-        places = self._places(self.nodes, demand) if self.nodes else None
-        if not self.nodes or places is None:
-            self.end()
-            self.nodes, places = self._start(demand), {variable: i for i, variable in enumerate(demand.variables)}
-        journal = Journal.begin(self.nodes.run.path, key, self.nodes.writer.position, [*places.values()], seed)
-        self.nodes.begin(places, journal, demand.is_training)
+        demand.digests |= digests_of(set(self.lag.adopt()) & set(demand.variables))
+        demand.digests |= {
+            v: content.digest for v, content in self.lag.variables.items() if v in demand.digests and content.digest
+        }
+        identity = demand.identity(self._plan(demand) if demand.is_training else {}, self._code)
+        if self._is_asleep and not self.lag:
+            self._end(keeps_call=False)
+        finished = self._finished(identity)
+        if not (demand.is_training and self._resume(demand, identity, tries_old=not finished)):
+            self._begin(demand, identity, finished, seed)
+        assert self.nodes, "they have begun the epoch"
+        self.nodes.code = self._code
+        if self.shelf:
+            self.nodes.on_end = functools.partial(self._keep, self.shelf, self.nodes.journal, demand.variables)
         return self.nodes
+
+    def _begin(self, demand: Demand, identity: Identity, finished: list[Candidate], seed: int | None) -> None:
+        nodes = self.nodes
+        places = self._places(nodes, demand) if nodes else None
+        if nodes and places is None and nodes.has_trained and not nodes.has_died:
+            self.lag.use("the next call needs another run")
+        elif self.lag and not finished:
+            self.lag.use("the script goes on with a call that it has not finished before")
+        elif nodes and places and self.lag and not self._spares_lagging(nodes, places, demand):
+            self.lag.use("the next call needs the room of an earlier one")
+        is_repeated = bool(finished) and (demand.is_training or places is None or self._is_asleep)
+        if not nodes or places is None or is_repeated != self._is_asleep:
+            self._end(keeps_call=bool(self.shelf))
+            nodes = self.nodes = self._start(demand, is_repeated)
+            places = {variable: index for index, variable in enumerate(demand.variables)}
+        keeps_files = demand.is_training or self.shelf
+        journal = Journal(nodes.run.path if keeps_files else None, _head(nodes, identity, demand, places, seed))
+        journal.clear()
+        nodes.begin(demand.variables, places, journal)
+        if isinstance(nodes, Replay) and nodes.is_asleep:
+            nodes.expect(finished)
+        else:
+            journal.make_resumable()
 
     def _say_once(self, text: str) -> None:
         if text and text not in self._said:
@@ -196,32 +261,160 @@ class Jobs:
             return None
         return {variable: places[variable] for variable in demand.variables if variable in places}
 
+    # Finished calls
+
+    @property
+    def _is_asleep(self) -> bool:
+        return isinstance(self.nodes, Replay) and self.nodes.is_asleep
+
+    def _finished(self, identity: Identity) -> list[Candidate]:
+        if not self.shelf:
+            return []
+        found, lacks_state = self.shelf.find(identity, self.options.same_data)
+        if lacks_state:
+            cause = f"the script needs a state that {self.shelf.directory} does not keep"
+            self._say_once(f"{cause}, so the nodes train the finished calls before that state again")
+        return found
+
+    def _need_state(self, reason: str) -> None:
+        if self.shelf:
+            self.shelf.note_needed()
+        if self.lag and isinstance(self.nodes, Replay):
+            self.nodes.wake(reason)
+
+    def _spares_lagging(self, nodes: Nodes, places: dict[Variable, int], demand: Demand) -> bool:
+        """Report whether the run still has all lagging values after a call."""
+        written, digests = set(map(places.get, demand.written)), nodes.digests
+        left = [None if index in written else digest for index, digest in enumerate(digests)]
+        return self.lag.outlasting(demand.written) <= State(nodes.run.path, nodes.form.slots, left).places().keys()
+
+    def _keep(self, shelf: Shelf, journal: Journal, variables: list[Variable], outcome: Outcome) -> None:
+        indices = {variable: index for index, variable in enumerate(variables)}
+        digests = [(indices[variable], digest) for variable, digest in outcome.digests.items()]
+        small = () if outcome.is_cut else self.lag.never_lagging(outcome.values)
+        values = [(indices[variable], outcome.values[variable].numpy().tobytes().hex()) for variable in small]
+        self.lag.note_written(outcome.values)
+        try:
+            shelf.add(journal, End(outcome.batches, outcome.is_cut, digests, values, outcome.failure), outcome.state)
+        except OSError as error:  # the script has its model all the same
+            say(f"cannot keep the call in {shelf.directory}, so a repeated script would train it again: {error}")
+            return
+        if not outcome.is_cut:
+            journal.end()  # first, since a restart within the call would need the state before it
+        shelf.prune()
+
     # Interrupted runs
 
-    def _resume(self, demand: Demand, key: str) -> bool:
-        for run in self.workspace.candidates():
-            journal = Journal.read(run.path) if run.version == VERSION and run.given else None
-            if not journal or journal.key != key or not run.given:
-                continue
-            if not self.options.same_data and not journal.began_with(demand.first):
-                cause = f"this call restarts, since the interrupted one in {run.path} had another first batch"
-                self._say_once(f"{cause}. To resume that one, shuffle alike or pass same_data=True")
-                self._explained.add(run.path)
-            elif self.workspace.take(run):
-                self.end()
-                say(f"resuming the interrupted call in {run.path}")
-                self.nodes = Nodes(run, Form.from_json(run.given), self.options)
-                self.nodes.begin(dict(zip(demand.variables, journal.places)), journal, True)
-                return True
+    def _resume(self, demand: Demand, identity: Identity, tries_old: bool) -> bool:
+        for run in filter(_interrupted.has_call, _interrupted.left_runs(self.workspace)):
+            try:
+                if old := OldJournal.read(run):
+                    if tries_old and self._convert(old, demand, identity) and self._resume_in(run, demand, identity):
+                        return True
+                elif self._resume_in(run, demand, identity):
+                    return True
+            except DamageError as error:
+                if run in self.workspace.runs or _interrupted.take(self.workspace, run):
+                    say(f"{error}, so its interrupted call restarts")
+                    _interrupted.remove(self.workspace, run)
         return False
+
+    def _resume_in(self, run: Run, demand: Demand, identity: Identity) -> bool:
+        try:
+            head = Head.read(run.path)
+        except FileNotFoundError:  # another script has just finished it
+            return False
+        if (indices := identity.find_in(head.identity)) is None:
+            return False
+        found = zip(demand.variables, (None if index is None else head.places[index] for index in indices))
+        places = {variable: place for variable, place in found if place is not None}
+        if not self.options.same_data and identity.first_data != head.identity.first_data:
+            cause = f"this call restarts, since the interrupted one in {run.path} had another first batch"
+            self._say_once(f"{cause}. To resume that one, shuffle alike or pass same_data=True")
+            self._explained.add(run.path)
+            return False
+        if not demand.written <= places.keys() or not _interrupted.take(self.workspace, run):
+            return False
+        journal = Journal.read(run.path, head)
+        nodes = Nodes(run, _interrupted.verified_form(run, journal), self.options)
+        _interrupted.recover(nodes, journal)
+        if self.lag:
+            self.lag.use("the script resumes its interrupted call")
+        self._end(keeps_call=bool(self.shelf))
+        say(f"resuming the interrupted call in {run.path}")
+        self.nodes, nodes.digests, journal.is_resumable = nodes, list(head.digests), True
+        for variable, place in places.items():
+            nodes.digests[place] = demand.digests.get(variable)
+        nodes.launch()
+        nodes.begin(demand.variables, places, journal)
+        return True
+
+    def _convert(self, old: OldJournal, demand: Demand, identity: Identity) -> bool:
+        """Give the call of an earlier release the identity of this one, if they begin with the same results."""
+        places, form = old.places(demand.variables), old.form
+        has_slots = all(place is not None or v not in demand.written for v, place in zip(demand.variables, places))
+        fits = form.pooled == self.options.machines and demand.size <= form.size and demand.room <= form.room
+        if not has_slots or not fits or not old.agrees_with(self._first_results(demand, identity, old), self._room):
+            return False
+        if not _interrupted.take(self.workspace, old.run):
+            return False
+        arrays = demand.main.arrays(demand.example.batch, demand.example.numbers, 0, [0, 0, 0])
+        old.convert(identity, places, arrays[len(demand.main.trace.tensors) :])
+        self.workspace.release(old.run)
+        return True
+
+    def _first_results(self, demand: Demand, identity: Identity, old: OldJournal) -> dict[int, list[float]]:
+        """Compute the first updates of a call on this machine."""
+        if self.lag:
+            self.lag.use("the script compares its call with that of an earlier release")
+        nodes, results = Nodes(*self._add_run(demand), Options()), {}
+        places = {variable: index for index, variable in enumerate(demand.variables)}
+        try:
+            nodes.launch()
+            nodes.begin(
+                demand.variables, places, Journal(None, _head(nodes, identity, demand, places, old.fields["seed"]))
+            )
+            with contextlib.suppress(ProgramError):  # the call itself then reports that
+                for update in demand.updates:
+                    nodes.send(update, update is demand.updates[-1], None)
+                    results[nodes.sent] = nodes.values(nodes.sent)
+        finally:
+            nodes.close()
+            self.workspace.discard(nodes.run)
+        return results
 
     # New runs
 
-    def _start(self, demand: Demand) -> Nodes:
-        for old in self.workspace.candidates():
-            if old.version == VERSION and old.path not in self._explained and Journal.read(old.path):
+    def _start(self, demand: Demand, is_repeated: bool) -> Nodes:
+        run, form = self._add_run(demand)
+        nodes: Nodes
+        if self.shelf and is_repeated:
+            self._say_once(f"taking the results of the calls that have finished before from {self.shelf.directory}")
+            nodes = Replay(run, form, self.options, self.shelf, self.lag, lambda: self._before_launch(run))
+        else:
+            nodes = Nodes(run, form, self.options)
+            self._before_launch(run)
+            nodes.launch()
+        nodes.digests = [demand.digests.get(variable) for variable in demand.variables]
+        if demand.is_training:
+            plan = self._plan(demand)
+            for note in plan["notes"] if self.pooling or self.options.placement.size > 1 else ():
+                self._say_once(note)
+            self._say_once(_gain.disappointment(plan, run.path, self.options.placement, form.pooled))
+        return nodes
+
+    def _before_launch(self, run: Run) -> None:
+        self._stop_waiting()
+        for old in filter(_interrupted.has_call, _interrupted.left_runs(self.workspace)):
+            if old.path not in self._explained:
                 condition = "once the script reaches it with the same weights and settings"
                 self._say_once(f"keeping {old.path}. Its interrupted call resumes {condition}, which this call has not")
+        if self.options.placement.is_remote and not self._has_started:
+            stop = shlex.join(["dlnode", "stop", str(run.path)])
+            say(f"if Python is killed, the machines keep a checkpoint and wait for its data. To stop them: {stop}")
+        self._has_started = True
+
+    def _add_run(self, demand: Demand) -> tuple[Run, Form]:
         plan, pooled, main = self._plan(demand), self.options.machines, demand.main
         slots = [Slot.of(variable) for variable in demand.variables]
         arrays = main.arrays(demand.example.batch, demand.example.numbers, 0, [0, 0, 0])
@@ -239,19 +432,13 @@ class Jobs:
         values = [variable.stored(variable.value) for variable in demand.variables]
         _save_state(directory / _job_file.WEIGHTS, form.entries, [*values, np.zeros(FILLER.shape)])
         _job_file.write_job(directory / "job.yaml", _job(form, plan, program, list(examples)), {})
-        run = self.workspace.add(directory, "torch", 0, version=VERSION, given=form.as_json())
+        form.files = _interrupted.hashes_of_job(directory)
+        return self.workspace.add(directory, "torch", 0, version=_interrupted.VERSION, given=form.as_json()), form
 
-        nodes = Nodes(run, form, self.options)
-        if self.options.placement.is_remote and not self._has_started:
-            stop = shlex.join(["dlnode", "stop", str(run.path)])
-            say(f"if Python is killed, the machines keep a checkpoint and wait for its data. To stop them: {stop}")
-        self._has_started = True
-        nodes.digests = [demand.digests.get(variable) for variable in demand.variables]
-        if demand.is_training:
-            for note in plan["notes"] if self.pooling or self.options.placement.size > 1 else ():
-                self._say_once(note)
-            self._say_once(_gain.disappointment(plan, run.path, self.options.placement, pooled))
-        return nodes
+
+def _head(nodes: Nodes, identity: Identity, demand: Demand, places: dict[Variable, int], seed: int | None) -> Head:
+    at, slots, form = nodes.writer.position, list(map(places.get, demand.variables)), hash_of_json(nodes.run.given)
+    return Head(identity, at.epoch, at.batches, at.steps, slots, list(nodes.digests), form, nodes.form.room, seed)
 
 
 def _example(array: Any, samples: int) -> Any:

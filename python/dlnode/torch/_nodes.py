@@ -2,11 +2,11 @@
 
 import contextlib
 import math
+import os
 import shutil
 import weakref
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -16,8 +16,6 @@ from dlnode._data import _blocks
 from dlnode._data._encoding import Flags, Tensors, hash_of
 from dlnode._data._further import Programs
 from dlnode._graph._file import as_text
-from dlnode._graph._layouts import pick
-from dlnode._graph._state import Entry, decoded, stored_name
 from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._run import _checkpoints, _events, _job_file
@@ -25,10 +23,11 @@ from dlnode._run._child import ProgramError
 from dlnode._run._history import History
 from dlnode._run._options import Options
 from dlnode._run._states import States
-from dlnode._run._tensors import read_arrays
 from dlnode._run._workspace import Run
-from dlnode.torch._journal import Journal, Mark
-from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, idle_program
+from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json, short_hash, this_tracer
+from dlnode.torch._runs._journal import Journal
+from dlnode.torch._runs._slots import Form, Slot, State, digests_of, note_digests
+from dlnode.torch._trace._steps import Layout, Step, Variable, idle_program
 from dlnode.torch._updates import Update
 
 _SAVES_PER_STATE = 16  # the feed has so many times the bytes of the state between two checkpoints that it asks for
@@ -36,47 +35,15 @@ _SHARE_OF_DISK = 8  # at most the inverse of this
 _HASHING_THREADS = 4
 
 
-class Slot(NamedTuple):
-    """A variable of a run."""
+class Outcome(NamedTuple):
+    """What an epoch has led to."""
 
-    path: str  # of the tensor with which the run has begun
-    role: str
-    dtype: str
-    shape: tuple[int, ...]
-    order: tuple[int, ...]
-
-    @staticmethod
-    def of(variable: Variable) -> Slot:
-        return Slot(variable.path, variable.role, variable.dtype, variable.shape, tuple(variable.order))
-
-
-@dataclass
-class Form:
-    """What the job of a run fixes."""
-
-    slots: list[Slot]
-    size: int  # the most samples in a training batch
-    largest: int  # in any batch
-    room: int  # for the results of a batch
-    pooled: int
-    microbatch: int
-    calls: int  # that it can take
-    numerics: list[Any]  # all that affects the bits of a call; empty if the job only evaluates
-
-    @property
-    def entries(self) -> list[Entry]:
-        slots = enumerate(self.slots)
-        own = (Entry(f"v/{i}", s.role, s.dtype, tuple(pick(s.shape, s.order)), None, s.path, False) for i, s in slots)
-        return [*own, FILLER]
-
-    def as_json(self) -> Json:
-        return asdict(self)
-
-    @staticmethod
-    def from_json(fields: Json) -> Form:
-        form = Form(**fields)
-        form.slots = [Slot._make([*slot[:3], *map(tuple, slot[3:])]) for slot in fields["slots"]]
-        return form
+    batches: int
+    is_cut: bool  # whether it has ended before its last batch
+    values: Mapping[Variable, Any]  # of the variables that it has written
+    digests: dict[Variable, str]  # of those
+    state: State | None  # None for an evaluation
+    failure: tuple[int, str, int] | None = None  # the end of the next update, its error, and the exit code
 
 
 class Nodes:
@@ -86,18 +53,24 @@ class Nodes:
     layout: Layout
 
     def __init__(self, run: Run, form: Form, options: Options) -> None:
-        self.run, self.form, self.same_data = run, form, options.same_data
+        self.run, self.form, self.same_data, self.placement = run, form, options.same_data, options.placement
         self.digests: list[str | None] = [None] * len(form.slots)  # of the values that the nodes have
-        self.on_progress: Callable[[Json], None] = lambda report: None
+        self.on_progress: Callable[[Json], None] = _ignore
+        self.on_end: Callable[[Outcome], None] = _ignore  # is called before the journal ends
+        self.code = ""  # as in the Identity of the running call
+        self.has_trained = False  # whether an epoch has changed its state
         self.sent = 0
         self.shown = 0  # the batches whose state the user's code may ask for; no earlier one is needed
+        self._owner = os.getpid()
         self._main = _job_file.read(run.path / "job.yaml")["program"]["steps"].encode()
         self._programs = Programs()
-        self._keys: weakref.WeakKeyDictionary[Step, bytes] = weakref.WeakKeyDictionary()  # of those, in this epoch
-        self._is_open = False
+        self._keys: weakref.WeakKeyDictionary[Step, tuple[bytes, str]] = weakref.WeakKeyDictionary()  # in this epoch
+        self._indices: dict[Variable, int] = {}  # in the call
+        self._is_open = self._is_stopped = False
         self._earlier = 0  # the batches that an earlier process has sent
         self._reported = 0.0  # the batches that the nodes are known to have passed
         self._state: Path | None = None  # at the end of the running epoch
+        self._failure: tuple[int, str, int] | None = None  # as in Outcome
 
         state_bytes = 4 * sum(math.prod(slot.shape) for slot in form.slots)
         wanted = min(_SAVES_PER_STATE * state_bytes, shutil.disk_usage(run.path).free // _SHARE_OF_DISK)
@@ -105,13 +78,22 @@ class Nodes:
         self.states = States(run.path, History(run.path), options.placement)
         self.states.find_base()
         self._hashing = ThreadPoolExecutor(_HASHING_THREADS)
-        self._events: _events.Events | None = _events.Events(run.path, options.placement, has_batch_logs=True)
+        self._events: _events.Events | None = None
+
+    def launch(self) -> None:
+        self._events = _events.Events(self.run.path, self.placement, has_batch_logs=True)
         self._reports = self._events.read()
+
+    @property
+    def has_died(self) -> bool:
+        """Whether its program has ended by itself, as when the kernel has killed it for memory."""
+        return bool(self._events and self._events.has_exited)
 
     @property
     def is_idle(self) -> bool:
         """Whether it can begin another epoch."""
-        return bool(self._events) and not self._is_open and self.writer.position.epoch <= self.form.calls
+        is_up = not self._is_stopped and not self.has_died
+        return is_up and not self._is_open and self.writer.position.epoch <= self.form.calls
 
     def find_slot(
         self, free: Mapping[int, Slot], variable: Variable, digest: str | None, is_written: bool, wants_path: bool
@@ -126,48 +108,64 @@ class Nodes:
 
     # Feeding
 
-    def begin(self, places: dict[Variable, int], journal: Journal, is_training: bool) -> None:
+    def begin(self, variables: list[Variable], places: dict[Variable, int], journal: Journal) -> None:
         form, self.journal, self._is_open = self.form, journal, True
+        is_training = journal.head.identity.is_training
         self.layout = Layout(form.entries, places, form.room, form.pooled, "train" if is_training else "test")
         self.sent, self.shown, self._reported = 0, 0, 0
-        self._earlier = self.writer.position.batches - journal.first_batch
-        self._state = None
+        self._earlier = self.writer.position.batches - journal.head.first_batch
+        self._indices = {variable: index for index, variable in enumerate(variables)}
+        self._state = self._failure = None
         self._keys.clear()
         if not is_training:  # an epoch must begin with a train step
             program = as_text(idle_program(self.layout, form.size))
-            self._append([np.zeros(form.size, "uint8")], form.size, program, Flags.IS_LAST)
+            self._write(self._divided([np.zeros(form.size, "uint8")], form.size, program), Flags.IS_LAST)
 
     def send(self, update: Update, is_last: bool, seed: int | None) -> None:
         """Give the nodes an update, unless an earlier process has."""
-        self.journal.note_first(update)
-        seed = seed if self.journal.seed is None else self.journal.seed
+        seed = seed if self.journal.head.seed is None else self.journal.head.seed
         is_training = self.layout.kind == "train"
         for row, (taken, step) in enumerate(zip(update.batches, update.steps)):
             arrays = step.arrays(taken.batch, taken.numbers, row, [seed or 0, 0, (update.first + row) << 32])
             flags = Flags.IS_LAST * (is_last and taken is update.batches[-1]) | Flags.VALIDATES * (not is_training)
-            self._append(arrays, step.samples, self._program(step), flags, taken.settings)
+            program, computation = self._program(step)
+            batch, numbers = self._divided(arrays, step.samples, program), arrays[len(step.trace.tensors) :]
+            data, settings = short_hash(batch.part_hashes), short_hash(repr(taken.settings).encode())
+            mark = Mark(data, self.form.part, encode_numbers(numbers), settings, computation, this_tracer(), flags)
+            self._append(Fed(batch, mark))
             self.sent += 1
         if is_last and is_training and self.writer.position.epoch == self.journal.epoch:
-            self.writer.append(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
+            self._write(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
 
-    def _program(self, step: Step) -> bytes:
+    def _program(self, step: Step) -> tuple[bytes, str]:
+        """Return the program of a step, and a hash of what it computes."""
         layout = self.layout
         if step not in self._keys:
             places = tuple(layout.places.get(variable) for variable in step.variables)
             epoch = self.journal.epoch if None in places else 0  # a constant may change between two calls
-            self._keys[step] = hash_of([repr([step.digest, places, layout.kind, epoch]).encode()])
-        return self._programs.get(self._keys[step], lambda: as_text(step.encode(layout)))
+            computation = hash_of_json([step.computation, list(map(self._indices.get, step.variables))])
+            self._keys[step] = hash_of([repr([step.digest, places, layout.kind, epoch]).encode()]), computation
+        key, computation = self._keys[step]
+        return self._programs.get(key, lambda: as_text(step.encode(layout))), computation
 
-    def _append(self, arrays: list[Any], samples: int, program: bytes, flags: int, settings: Any = ()) -> None:
+    def _divided(self, arrays: list[Any], samples: int, program: bytes) -> Tensors:
         own = b"" if program == self._main else program
-        part = samples if self.form.pooled > 1 else self.form.microbatch
-        batch = Tensors(arrays, samples, own, is_for_step=True).divided(part, self._hashing.map)
-        mark = Mark.of(batch.part_hashes, settings, flags)
+        return Tensors(arrays, samples, own, is_for_step=True).divided(self.form.part or samples, self._hashing.map)
+
+    def _append(self, fed: Fed) -> None:
         if self.sent >= self._earlier:
-            self.journal.note_batch(self.sent, mark)
-            self.writer.append(batch, flags)
+            self.journal.note_batch(self.sent, fed.mark)
+            self._write(fed.batch, fed.mark.flags)
         else:
-            self.journal.require_batch(self.sent, mark, self.same_data)
+            self.journal.require_batch(self.sent, fed, self.code, self.same_data)
+
+    def _write(self, batch: Tensors, flags: int) -> None:
+        self._require_owner()
+        self.writer.append(batch, flags)
+
+    def _require_owner(self) -> None:
+        if os.getpid() != self._owner:
+            raise RuntimeError("a forked process cannot use a call of its parent. Fork between two calls")
 
     @property
     def is_full(self) -> bool:
@@ -178,20 +176,30 @@ class Nodes:
 
     def values(self, end: int) -> list[float]:
         """Wait for what the nodes report for an update. If that was lost with a node, this machine computes it."""
+        try:
+            return self._values(end)
+        except ProgramError as error:
+            if error.returncode > 1:  # another attempt would fail alike
+                self._failure = end, str(error), error.returncode
+            raise
+
+    def _values(self, end: int) -> list[float]:
         while end not in self.journal.results and self._reported < end and not self._state:
             self.wait()
-        values = self.journal.results.pop(end, None)
-        if values is None:
+        if end not in self.journal.results:
             self._keep_checkpoint()
             steps = end if self.layout.kind == "train" else 1
-            values = self.states.logs_after(self.journal.first_step + steps, self._in_feed(end))
+            self.journal.note_results(
+                {end: self.states.logs_after(self.journal.first_step + steps, self._in_feed(end))}
+            )
+        values = self.journal.results.pop(end)
         while not values[0] > 0:  # the step has failed, and the program will say why
             self.wait()
         return values
 
     def _in_feed(self, end: int) -> int:
         """Return the number of all batches of the feed up to an update. An evaluation follows an idle step."""
-        return self.journal.first_batch + (self.layout.kind == "test") + end
+        return self.journal.head.first_batch + (self.layout.kind == "test") + end
 
     def _keep_checkpoint(self) -> None:
         """Let the feed delete the batches that nobody can ask for any more."""
@@ -199,6 +207,7 @@ class Nodes:
 
     def wait(self) -> None:
         """Handle the next event."""
+        self._require_owner()
         self.writer.seal()
         event = next(self._reports, None)
         if event is None:
@@ -222,6 +231,7 @@ class Nodes:
             self.journal.note_results(results)
 
     def _take_progress(self, report: Json) -> None:
+        self.journal.sync(only_if_due=True)
         self._keep_checkpoint()
         if self.layout.kind == "train":
             self.on_progress(report)
@@ -229,45 +239,84 @@ class Nodes:
                 self._reported = max(self._reported, report["step"] - self.journal.first_step)
 
     def _take_state(self, path: Path) -> None:
-        if _checkpoints.manifest(path)["epoch"] < self.journal.epoch:  # a killed process has left it
+        if self._is_open and _checkpoints.manifest(path)["epoch"] >= self.journal.epoch:
+            self._state = path
+        else:  # it is that of an earlier call, which a killed process has left or which is computed again
+            self._pass_state(path)
+
+    def _pass_state(self, path: Path) -> None:
+        if _checkpoints.is_intact(path):
             self.states.keep_epoch(path)
         else:
-            self._state = path
+            shutil.rmtree(path)
 
     # States
 
     def last_state(self, variables: list[Variable]) -> dict[Variable, Any]:
-        """End the epoch, and return the values of some variables after it."""
+        """End the epoch, give some variables their values after it, and return these."""
         while self.layout.kind == "train" and not self._state:
             self.wait()
-        values = self._read(self._state, variables) if self._state else {}
+        offered, self.on_progress = self._state, _ignore
+        state = offered and self._verified(offered, self.journal.first_step + self.sent)
+        for variable in variables if state else ():  # one at a time, so that no second state is in memory
+            variable.value = self._read(state, variable)
+        values = {variable: variable.value for variable in variables} if state else {}
+        outcome = self._outcome(self.sent, False, values, state)
+        if outcome.state:
+            self.digests, self.has_trained = outcome.state.digests, True
+        self.on_end(outcome)
+        note_digests(outcome.digests)
         self.journal.end()
         self.states.end_process()
-        if self._state:
-            self.states.keep_epoch(self._state)
+        if offered and offered == state:
+            self.states.keep_epoch(offered)
         self._is_open = False
         return values
 
+    def _verified(self, offered: Path, step: int) -> Path:
+        """Return the state of an epoch. If that is damaged, this machine computes it again."""
+        if _checkpoints.is_intact(offered):
+            return offered
+        say(f"{offered} is damaged, so this machine computes that state again")
+        shutil.rmtree(offered)
+        self.states.keep_checkpoint(step)
+        return self.states.after(step)
+
+    def _outcome(self, end: int, is_cut: bool, values: Mapping[Variable, Any], state: Path | None) -> Outcome:
+        digests, of_slots = digests_of(values), list(self.digests)
+        for variable, digest in digests.items():
+            of_slots[self.layout.places[variable]] = digest
+        described = State(state, self.form.slots, of_slots) if state else None
+        return Outcome(end, is_cut, values, digests, described, self._failure)
+
     def state_after(self, end: int, variables: list[Variable]) -> dict[Variable, Any]:
-        """Return the values of some variables after an update, which this machine computes again."""
+        """Return the values of some variables after an update, which this machine computes again.
+
+        After `stop`, the epoch ends with that update.
+        """
+        self._require_owner()
         step = self.journal.first_step + end
         self.states.keep_checkpoint(step)
-        return self._read(self.states.after(step), variables)
+        state = self.states.after(step)
+        values = {variable: self._read(state, variable) for variable in variables}
+        if self._is_stopped and self.on_end is not _ignore:
+            self.on_end(self._outcome(end, True, values, state))
+        return values
 
     def has_state_after(self, end: int) -> bool:
         """Report whether `state_after` can answer. In a resumed call, the earlier states are gone."""
         return self.states.base_step <= self.journal.first_step + end
 
-    def _read(self, state: Path, variables: list[Variable]) -> dict[Variable, Any]:
-        entries, places = self.layout.entries, self.layout.places
-        wanted = {stored_name(entries[places[variable]]): variable for variable in variables}
-        files = _checkpoints.weights(state), state / "state.safetensors"
-        pairs = ((wanted[name], array) for file in files for name, array in read_arrays(file, wanted))
-        return {variable: variable.from_stored(decoded(entries[places[variable]], array)) for variable, array in pairs}
+    def _read(self, state: Path | None, variable: Variable) -> Any:
+        assert state, "the epoch has trained"
+        index = self.layout.places[variable]
+        return self.form.slots[index].read(state, index)
 
     def stop(self) -> None:
         """End the nodes, which save their state. The run keeps all that it needs to resume."""
-        events, self._events = self._events, None
+        if os.getpid() != self._owner:
+            return
+        events, self._events, self._is_stopped = self._events, None, True
         with contextlib.ExitStack() as stack:
             stack.callback(self.states.end_process)
             stack.callback(self._hashing.shutdown)
@@ -275,11 +324,21 @@ class Nodes:
             if events:
                 stack.callback(events.close)
                 self.writer.seal()
+                if self._is_open:
+                    self.journal.sync()
                 try:
                     events.stop(_show_warning)
                 except ProgramError as error:
                     if not self._is_open:  # otherwise it concerns a step that no longer counts, or the caller has it
                         say(str(error))
+
+    def close(self) -> None:
+        """Like `stop`, once nobody asks for a state any more."""
+        self.stop()
+
+
+def _ignore(_: Any) -> None:
+    """Stands for a listener that nobody has set."""
 
 
 def _is_for_user(message: _events.Message) -> bool:

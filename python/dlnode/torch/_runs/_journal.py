@@ -1,0 +1,186 @@
+"""Records a call in the directory of its run, so that a restarted script can resume within it.
+
+    call.json      the `Head`; it exists only while the call can be resumed
+    call.batches   a line with the `Mark` of each batch that the feed has got
+    call.results   a line with the values of each update that the nodes have reported
+
+All are JSON. The checksum of a line also covers all batches before it. So a reader can skip any line that is damaged,
+or that belongs to batches which a later process has replaced.
+"""
+
+import contextlib
+import json
+import os
+import shutil
+import time
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+from dlnode._json import Json
+from dlnode._run._workspace import replace_file
+from dlnode.torch._runs._identity import Fed, Identity, Mark, hash_of_json, short_hash
+
+HEAD, BATCHES, RESULTS = "call.json", "call.batches", "call.results"
+
+_SYNC_SECONDS = 2.0
+
+
+class DamageError(ValueError):
+    """A stored file is not as it was written."""
+
+
+def write_checked(path: Path, fields: Json) -> None:
+    replace_file(path, json.dumps(fields | {"checksum": hash_of_json(fields)}))
+
+
+def read_checked(path: Path) -> Json:
+    with contextlib.suppress(ValueError, TypeError):
+        fields = dict(json.loads(path.read_bytes()))
+        if fields.pop("checksum", None) == hash_of_json(fields):
+            return fields
+    raise DamageError(f"{path} is damaged")
+
+
+@dataclass
+class Head:
+    """By which a script recognizes a call, and where that lies in its run."""
+
+    identity: Identity
+    epoch: int
+    first_batch: int  # of the feed
+    first_step: int
+    places: list[int | None]  # the slot of each variable
+    digests: list[str | None]  # of each slot at the start
+    form: str  # a hash of that of the run
+    room: int  # for the results of a batch
+    seed: int | None
+
+    @staticmethod
+    def read(directory: Path) -> Head:
+        fields = read_checked(directory / HEAD)
+        return Head(Identity(**fields.pop("identity")), **fields)
+
+
+class Journal:
+    """Without a directory, it writes nothing."""
+
+    def __init__(self, directory: Path | None, head: Head) -> None:
+        self.directory, self.head = directory, head
+        self.batches: list[Mark] = []  # that an earlier process has noted
+        self.results: dict[int, list[float]] = {}  # by the number of batches up to their update's end
+        self.chain = [head.identity.key]  # a hash of the call up to each batch
+        self.is_resumable = False
+        self._synced_at = time.monotonic()
+
+    @property
+    def epoch(self) -> int:
+        return self.head.epoch
+
+    @property
+    def first_step(self) -> int:
+        return self.head.first_step
+
+    @staticmethod
+    def read(directory: Path, head: Head) -> Journal:
+        journal = Journal(directory, head)
+        chain = journal.chain
+        for (index, fields), checksum in _lines(directory / BATCHES):
+            if index < len(chain) and checksum == _checksum(chain[index], index, fields):
+                journal.batches[index:], chain[index + 1 :] = [Mark(*fields)], [checksum]
+        for (end, values), checksum in _lines(directory / RESULTS):
+            if end < len(chain) and checksum == _checksum(chain[end], end, values):
+                journal.results[end] = values
+        return journal
+
+    def clear(self) -> None:
+        """Remove the lines of the previous call."""
+        if self.directory:
+            for name in BATCHES, RESULTS:
+                (self.directory / name).unlink(missing_ok=True)
+
+    def make_resumable(self) -> None:
+        if self.directory and self.head.identity.is_training:
+            write_checked(self.directory / HEAD, asdict(self.head))
+            self.is_resumable = True
+
+    def forget_from(self, index: int) -> None:
+        """Forget the batches that the feed has lost, since others may take their place."""
+        del self.batches[index:], self.chain[index + 1 :]
+        self.results = {end: values for end, values in self.results.items() if end <= index}
+
+    def note_batch(self, index: int, mark: Mark) -> None:
+        if self.directory:
+            self.chain[index + 1 :] = [_checksum(self.chain[index], index, mark)]
+            self._append(BATCHES, [[index, mark, self.chain[-1]]])
+
+    def require_batch(self, index: int, fed: Fed, code: str, same_data: bool) -> None:
+        """Raise ValueError unless a batch may stand for the one that the interrupted call has had."""
+        difference = fed.difference(self.batches[index], code == self.head.identity.code)
+        restart = "To restart the call, delete that directory"
+        if difference and not difference.is_in_data:
+            cause = f"at batch {index}, the interrupted call in {self.directory} had {difference.what}"
+            raise ValueError(f"{cause}. {restart}")
+        if difference and not same_data:
+            cause = f"batch {index} differs from the one that {self.directory} has trained on"
+            raise ValueError(f"{cause}. To resume that call all the same, pass same_data=True. {restart}")
+
+    def note_results(self, results: dict[int, list[float]]) -> None:
+        self.results |= results
+        if self.directory:
+            known = ((end, values) for end, values in results.items() if end < len(self.chain))
+            self._append(RESULTS, [[end, values, _checksum(self.chain[end], end, values)] for end, values in known])
+
+    def known_results(self, pooled: int) -> int:
+        """Return the number of batches up to the first update whose results it lacks."""
+        end = 0
+        while (following := min(end + pooled, len(self.batches))) > end and following in self.results:
+            end = following
+        return end
+
+    def _append(self, name: str, lines: list[Any]) -> None:
+        assert self.directory, "it has files"
+        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_BINARY", 0)
+        with os.fdopen(os.open(self.directory / name, flags, 0o666), "wb") as file:
+            file.write("".join(f"\n{json.dumps(line)}" for line in lines).encode())
+
+    def sync(self, only_if_due: bool = False) -> None:
+        """Let the lines outlast a power failure, as the checkpoints do."""
+        if self.directory and self.is_resumable:
+            if not only_if_due or time.monotonic() - self._synced_at >= _SYNC_SECONDS:
+                _sync_lines(self.directory)
+                self._synced_at = time.monotonic()
+
+    def copy_to(self, target: Path) -> None:
+        assert self.directory, "it has files"
+        for name in BATCHES, RESULTS:
+            shutil.copyfile(self.directory / name, target / name)
+        _sync_lines(target)
+        write_checked(target / HEAD, asdict(self.head))
+
+    def end(self) -> None:
+        """Let no script resume the call."""
+        self.is_resumable = False
+        if self.directory:
+            (self.directory / HEAD).unlink(missing_ok=True)
+
+
+def _checksum(before: str, number: int, content: Any) -> str:
+    return short_hash(json.dumps([before, number, content]).encode())
+
+
+def _lines(path: Path) -> Iterator[tuple[tuple[int, Any], Any]]:
+    """Yield the number and the content of each line that has the right form, and its checksum."""
+    with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+        for line in file:
+            with contextlib.suppress(ValueError, TypeError):
+                number, content, checksum = json.loads(line)
+                if isinstance(number, int) and number >= 0:
+                    yield (number, content), checksum
+
+
+def _sync_lines(directory: Path) -> None:
+    for name in BATCHES, RESULTS:
+        with contextlib.suppress(FileNotFoundError), (directory / name).open("r+b") as file:
+            os.fsync(file.fileno())
