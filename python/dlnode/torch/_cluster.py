@@ -164,6 +164,7 @@ class _Session:
         if call.is_done and tripwire.outer:
             tripwire.outer = None
             self.jobs.lag.end_call(call.tracer.subject.snapshot, (tensor for tensor, _ in tripwire.tensors))
+        self.jobs.lag.rearm()
 
     @contextlib.contextmanager
     def leaving(self, call: Call) -> Iterator[None]:

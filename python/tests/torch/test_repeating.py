@@ -36,7 +36,7 @@ class Script:
     last: tuple[int, int] | None = None  # the epoch and the number of its results at which it is interrupted
     penalty: float = 0.1  # for batch 3 of each epoch but the first
     source: Callable[[int, Iterable[Any]], Iterable[Any]] = lambda _, numbered: numbered
-    most: int = BATCHES  # results, after which it leaves the loop
+    most: int | None = None  # results, after which it leaves the loop
     evaluates: bool = False
     uses_numpy: bool = False  # to read the model
     seen: list[Any] = field(default_factory=list)

@@ -58,6 +58,12 @@ class Lag:
                 self.wire.disarm()
                 self.wire = Tripwire(self._trip)
 
+    def rearm(self) -> None:
+        """Arm the tensors again that the tripwire of an ended call has disarmed."""
+        if not self._is_in_call:
+            self.wire.is_armed = False
+            self.wire.arm()
+
     def close(self) -> None:
         """If an error has ended the cluster while some tensors lag, any use of these fails."""
         self.on_use, self._is_in_call = _refuse, False
