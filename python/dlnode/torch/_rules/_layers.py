@@ -14,6 +14,7 @@ from dlnode.torch._rules._sums import moments
 from dlnode.torch._rules._table import rule, with_axis
 
 _NO_REDUCTION, _MEAN = 0, 1  # as ATen numbers the reductions of a loss
+_SHORTEST_VECTOR = 8  # floats, in the kernels of PyTorch for x86
 
 WRITES_STATISTICS = "native_batch_norm", "_native_batch_norm_legit"  # their last two results are these new values
 
@@ -165,6 +166,14 @@ def _multi_margin(out: Array, x: Array, target: Array, *rest: Any) -> Array:
     if reduction == _NO_REDUCTION:
         return losses.reshape(out.shape)
     return losses.mean([0]) if reduction == _MEAN else losses.sum()
+
+
+def attention_weights(out: Array, scores: Array, dim: int, dtype: Any = None) -> Array:
+    """Replaces the softmax in attention. PyTorch's kernel takes a short row without any number for a masked one."""
+    axes = [dim % scores.rank]
+    if scores.shape[dim] < _SHORTEST_VECTOR:
+        scores = where(scores.repeating((scores > -math.inf).reduce("or", axes), axes), scores, -math.inf)
+    return _safe_softmax(out, scores, dim)
 
 
 def causal_mask(out: Array, scores: Array, mask: Array) -> Array:

@@ -281,8 +281,11 @@ class Functions(torch.overrides.TorchFunctionMode):
         return function(*args[:2], *lengths, *args[4:], **options)
 
     def _on_scaled_dot_product_attention(self, function: Any, *args: Any, **options: Any) -> Any:
-        is_causal = args[5] if len(args) > 5 else options.get("is_causal")
-        with self.recorder.replacing(add=_layers.causal_mask) if is_causal else contextlib.nullcontext():
+        given = dict(zip(("query", "key", "value", "attn_mask", "dropout_p", "is_causal"), args)) | options
+        rules: dict[str, Any] = {"add": _layers.causal_mask} if given.get("is_causal") else {}
+        if not given.get("dropout_p"):  # with dropout, PyTorch has no kernel of its own
+            rules["_safe_softmax"] = _layers.attention_weights
+        with self.recorder.replacing(**rules):
             return self._with_numbers(function, args, options)
 
     def _on_deepcopy(self, function: Any, tensor: Tensor, memo: Any) -> Tensor:
