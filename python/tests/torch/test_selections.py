@@ -150,6 +150,21 @@ def test_numbers_in_lists_and_beside_tensors_keep_their_meaning() -> None:
         compare(program)
 
 
+def test_cond_takes_the_branch_of_each_batch() -> None:
+    """The other branch would give a gradient that is not finite."""
+
+    def program(cluster: Any) -> Any:
+        weight = torch.ones(2, requires_grad=True)
+
+        def step(x: Tensor) -> Any:
+            y = torch.cond(x.sum() > 0, lambda x: x.sqrt(), lambda x: x * 3, (x * weight,))
+            return y.detach(), torch.autograd.grad(y.sum(), weight)[0]
+
+        return list(cluster.train(step, [torch.full([2], x) for x in (4.0, 9.0, 1.0, -1.0, 16.0)]))
+
+    compare(program)
+
+
 @pytest.mark.parametrize("checks_mask", [True, False])
 def test_an_encoder_leaves_out_its_padding_where_pytorch_does(checks_mask: bool) -> None:
     def program(cluster: Any) -> Any:

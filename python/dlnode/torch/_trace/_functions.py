@@ -29,7 +29,6 @@ from dlnode.torch._trace._tensors import NEEDS_VALUE, tensors_in
 _PRINTS = "the step turns a tensor into text. Return the tensor, and print it in the loop"
 _EXPORTS = "the step gives a tensor to NumPy. Use PyTorch's functions, or return it"
 _PACKED = "a packed sequence cannot be traced. Give the layer the padded batch"
-_BRANCHES = "torch.cond branches on a value that the nodes compute. Compute both sides, and choose with torch.where"
 _READS = {
     **dict.fromkeys(("__bool__", "__float__", "__int__", "__index__"), NEEDS_VALUE),
     "tolist": "the step needs the values of a tensor in Python. Return the tensor, and call tolist in the loop",
@@ -200,11 +199,8 @@ class Functions(torch.overrides.TorchFunctionMode):
 
     def _on_cond(self, function: Any, condition: Any, if_true: Any, if_false: Any, operands: Any) -> Any:
         """It is a branch of Python. Computing both sides could give gradients that are not finite."""
-        with self.recorder.paused():
-            self.recorder.read(condition, _BRANCHES)
-            is_true = bool(condition)
         with self:
-            return (if_true if is_true else if_false)(*operands)
+            return (if_true if condition else if_false)(*operands)
 
     def _on_full(self, function: Any, *args: Any, **options: Any) -> Any:
         fill = args[-1] if args else None

@@ -241,7 +241,8 @@ class _Call:
             return self._for_rows(integer_filler=0 if self.name == "gather" else 1)
         has_indices = dims and self.name in ("max", "min", "median")
         order = self.args[1] if len(self.args) > 1 else self.options.get("p", self.options.get("ord", 2))
-        self._require(not has_indices, "norm" not in self.name or order in ("fro", None) or order != "nuc" and order > 0)
+        self._require(not has_indices)
+        self._require("norm" not in self.name or order in ("fro", None) or order != "nuc" and order > 0)
         if self.name in ("max", "min", "amax", "amin"):
             _private.assert_later(self.x.mask.any(), f"{self.name} gets a selection without elements")
         if self.name in _NEUTRAL:
