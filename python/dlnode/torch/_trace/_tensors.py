@@ -131,6 +131,7 @@ class Tensors:
     def __init__(self, stored_order: Callable[[Tensor], Sequence[int]]) -> None:
         super().__init__()
         self.graph, self.stored_order = Graph(), stored_order
+        self.copy_of: Callable[[Tensor], Tensor] = Tensor.clone  # a copy that nothing will change; it may exist already
         self.outside: dict[Key, Outside] = {}
         self.reads: list[Read] = []
         self._nodes: weakref.WeakKeyDictionary[Any, dict[Key, _Node]] = weakref.WeakKeyDictionary()  # by storage
@@ -203,7 +204,7 @@ class Tensors:
             return
         value = self.take_as_input(tensor, VARIABLE, self.stored_order(tensor))
         alias = tensor.detach()
-        self.outside[key_of(tensor)] = Outside(tensor, alias, alias.clone(), value, self.value(tensor))
+        self.outside[key_of(tensor)] = Outside(tensor, alias, self.copy_of(alias), value, self.value(tensor))
 
     def _add_complex(self, tensor: Tensor) -> None:
         """Its parts are a variable, which the step may read, as for a rotary embedding."""
