@@ -194,6 +194,9 @@ func writeServiceFlags(dir, name string, c access.Credentials, flags *pflag.Flag
 		if secret, err = files.ReadFile(c.SecretFile, files.MaxText); err != nil {
 			return usage("--secret-file: %w", err)
 		}
+		if err := access.CheckPrivate("--secret-file", c.SecretFile); err != nil {
+			return err
+		}
 	}
 	args := serviceFlags(flags)
 	file := filepath.Join(dir, name+".secret")

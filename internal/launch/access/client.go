@@ -25,6 +25,9 @@ func (c Credentials) TLS(log *slog.Logger) (*tls.Config, error) {
 	if c.Cert == "" || c.Key == "" || c.CA == "" {
 		return nil, run.Invalid("--tls-cert, --tls-key and --tls-ca must be given together")
 	}
+	if err := CheckPrivate("--tls-key", c.Key); err != nil {
+		return nil, err
+	}
 	files := &mutualtls.Files{Certificate: c.Cert, Key: c.Key, Authorities: c.CA}
 	if log != nil {
 		files.Changed = func(err error) {

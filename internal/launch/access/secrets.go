@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/net/secret"
 	"github.com/dlnode/dlnode/internal/node/rendezvous"
 	"github.com/dlnode/dlnode/internal/run"
@@ -38,6 +37,9 @@ func (c Credentials) Secrets() ([][]byte, error) {
 		var err error
 		if text, err = os.ReadFile(file); err != nil {
 			return nil, run.Invalid("--secret-file: %w", err)
+		}
+		if err := CheckPrivate("--secret-file", file); err != nil {
+			return nil, err
 		}
 		where = "--secret-file: " + file
 	}
@@ -76,14 +78,10 @@ func splitSecrets(text []byte) ([][]byte, error) {
 	return [][]byte{text}, nil
 }
 
-// Warn logs a warning if a secret is weak, and another if every user of the machine can read the secret file.
-func (c Credentials) Warn(log *slog.Logger, secrets [][]byte) {
+// WarnIfWeak logs a warning if a secret is weak.
+func WarnIfWeak(log *slog.Logger, secrets [][]byte) {
 	if slices.ContainsFunc(secrets, secret.IsWeak) {
 		log.Warn("the secret is easy to guess: generate a strong one with 'dlnode secret'")
-	}
-	if info, err := os.Stat(c.SecretFile); err == nil && files.WorldReadable(info) {
-		log.Warn("every user of this machine can read the secret: "+advice.Program("chmod", "600").Arg(c.SecretFile).String(),
-			"mode", info.Mode().Perm())
 	}
 }
 

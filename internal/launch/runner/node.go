@@ -15,6 +15,7 @@ import (
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/format/advice"
+	"github.com/dlnode/dlnode/internal/launch/access"
 	"github.com/dlnode/dlnode/internal/launch/chart"
 	"github.com/dlnode/dlnode/internal/launch/fleet"
 	"github.com/dlnode/dlnode/internal/launch/remote"
@@ -123,7 +124,7 @@ func (n *node) configure() error {
 	if err != nil {
 		return err
 	}
-	n.Access.Warn(n.log, secrets)
+	access.WarnIfWeak(n.log, secrets)
 	if n.cfg.TLS, err = n.Access.TLS(n.log); err != nil {
 		return err
 	}

@@ -71,6 +71,9 @@ func PermOfCopy(path string, sources ...string) fs.FileMode {
 	return Shared
 }
 
+// AllCanRead reports whether all users can read a regular file. They cannot if a directory above it keeps them out.
+func AllCanRead(file string) bool { return !isDir(file) && isOpen(file, nil) }
+
 // isOpen reports whether all users can read a file, or all files below a directory. It ignores the permissions of the
 // directories in guards, since those protect the copy too.
 func isOpen(source string, guards []string) bool {
