@@ -16,13 +16,14 @@ type Evaluation struct {
 	Metrics map[string]float64
 	// Confusion is the confusion matrix, indexed [true class][predicted class]. It is nil unless the job has that metric.
 	Confusion [][]uint64
-	// Warnings describes problems in the data, such as skipped samples, unknown classes, and samples that the model was trained on.
+	// Warnings describes problems in the data, such as skipped samples, and samples that the model was trained on.
 	Warnings []string
 }
 
 // Evaluate computes the loss and the metrics of the model's job on labeled data, as dlnode eval --on does. path is a directory or
 // an archive with one folder per class, a table with the columns of the training table, or a text file for a language model. The
 // data are preprocessed as in training, and classes are matched by name. Of data with several splits, the test split is used.
+// A class that the model was not trained on is an error, since scores without its samples would be too high.
 //
 // The preprocessed data are cached in [dataset.DefaultCacheDir].
 func (m *Model) Evaluate(ctx context.Context, path string) (*Evaluation, error) {

@@ -86,9 +86,13 @@ func TestAComparisonNeedsTheSameLabelsAndCountsWhatIsLeftOut(t *testing.T) {
 		Model: classifier("y", rows+"3,c,c\n"), Against: classifier("y", rows+"4,d,d\n"), Data: Data{Path: written(t, "on.csv", "x,y,z\n"+rows+"3,c,c\n4,d,d\n5,d,d\n")},
 		Scores: AllScores, Loader: run.Loader{Env: dataset.Env{CacheDir: t.TempDir()}},
 	}
+	if _, err := Run(t.Context(), req); err == nil || !strings.Contains(err.Error(), "not trained on: d (2)") {
+		t.Errorf("got %v, want an error that lists the class which the model lacks", err)
+	}
+	req.Data.Where = "y=a,b,c"
 	r, err := Run(t.Context(), req)
 	must(t, err)
-	if want := (scorecard.Excluded{Unreadable: 2, BaseUnreadable: 1}); r.Card.Excluded != want || r.Card.Records != 2 {
+	if want := (scorecard.Excluded{BaseUnreadable: 1}); r.Card.Excluded != want || r.Card.Records != 2 {
 		t.Errorf("got %+v, want 2 records and %+v", r.Card, want)
 	}
 	req.Against = classifier("z", rows+"3,c,c\n")

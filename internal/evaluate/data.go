@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
+	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/match"
 	"github.com/dlnode/dlnode/internal/data/schema"
 	"github.com/dlnode/dlnode/internal/engine/inference"
 	"github.com/dlnode/dlnode/internal/engine/locate"
@@ -128,6 +130,9 @@ func (e *evaluation) openOtherData(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := e.set.checkClasses(); err != nil {
+		return err
+	}
 	e.set.openTraining = e.dataOf(e.Model)
 	known, err := e.Model.Ledger()
 	if err != nil {
@@ -143,6 +148,19 @@ func (e *evaluation) openOtherData(ctx context.Context) (err error) {
 		return e.set.countTrained(ctx, known)
 	}
 	return nil
+}
+
+// checkClasses fails if the data has classes that the model cannot predict. Scores without their samples would be too
+// high, and the loss and most metrics are undefined with them.
+func (s *set) checkClasses() error {
+	list, found := match.UnknownClasses(s.notes)
+	if !found {
+		return nil
+	}
+	return fmt.Errorf("%s has samples of classes that the model was not trained on: %s\n"+
+		"The model cannot get these right, so scores without them would be too high. To score only its own classes (%s), "+
+		"select their rows with --where COLUMN=CLASS,CLASS, or remove the other classes from the data",
+		cmp.Or(s.source.Path, "the data"), list, diag.List(s.task.ClassNames()))
 }
 
 // A dataOpener opens the data of a model's job.

@@ -112,6 +112,7 @@ func Match(files *archive.Files, samples []archive.Member, part string, c *match
 	for i, m := range samples {
 		switch d := of[i]; {
 		case there && d.role != wanted && d.role != split.None:
+		case there && d.role == split.None && d.within != wanted && d.within != split.None:
 		case d.role == split.None:
 			c.Unknown[d.name]++
 		default:
@@ -124,6 +125,7 @@ func Match(files *archive.Files, samples []archive.Member, part string, c *match
 
 // label assigns each folder below d that is named after a class of the model to that class, and finds the splits.
 func (d *dir) label(r split.Split, c *match.Classes) {
+	d.within = r
 	for _, sub := range d.below {
 		class := c.Find(sub.name)
 		if class < 0 {

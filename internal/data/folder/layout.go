@@ -44,6 +44,8 @@ type dir struct {
 	role  split.Split // split of its samples; none if they are unused
 	class int
 	used  bool // samples in it or below are used
+
+	within split.Split // for evaluation, the split that contains a folder which is no class of the model
 }
 
 // spelling returns the function that gives names of folders their form in a numerics version. macOS may store an accent

@@ -168,6 +168,19 @@ func (c *Classes) renumbered() bool {
 		slices.ContainsFunc(slices.Collect(maps.Keys(c.Unknown)), isNumber)
 }
 
+// skippedClasses begins the warning that lists the classes which only the data has.
+const skippedClasses = "skipped samples of classes that the model was not trained on: "
+
+// UnknownClasses returns the list of classes, each with its number of samples, of which [Classes.Report] has warned.
+func UnknownClasses(notes []diag.Note) (list string, found bool) {
+	for _, note := range notes {
+		if list, found = strings.CutPrefix(note.Text, skippedClasses); found {
+			return list, true
+		}
+	}
+	return "", false
+}
+
 // Report warns about classes that only the data or only the model has. It fails if the classes cannot be matched.
 func (c *Classes) Report(log *diag.Log) error {
 	if len(c.Names) == 0 {
@@ -198,7 +211,7 @@ func (c *Classes) Report(log *diag.Log) error {
 		for _, name := range slices.Sorted(maps.Keys(c.Unknown)) {
 			list = append(list, fmt.Sprintf("%s (%d)", diag.Short(name), c.Unknown[name]))
 		}
-		log.Warn("skipped samples of classes that the model was not trained on: %s", diag.List(list))
+		log.Warn("%s%s", skippedClasses, diag.List(list))
 	}
 	if len(present) == 0 {
 		return fmt.Errorf("no sample belongs to any of the model's classes (%s)", diag.List(c.Names))
