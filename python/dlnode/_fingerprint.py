@@ -10,7 +10,7 @@ import numbers
 import os
 import types
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -116,8 +116,8 @@ def changeable_values(thing: Any, changer: Any) -> dict[str, str]:
     The order of an array's rows does not count, nor do a generator's own variables, which any reader advances.
     Of a large container or array, only the size counts.
     """
-    parts = _watched_parts(thing)
-    reached = {id(part.value): part.value for part in _watched_parts(changer)}
+    parts = watched_parts(thing)
+    reached = {id(part.value): part.value for part in watched_parts(changer)}
     generators = [part.value for part in parts if isinstance(part.value, types.GeneratorType)]
     cursors = {f"{name} of {each.__qualname__}" for each in generators for name in each.gi_code.co_varnames}
     values = {}
@@ -129,8 +129,15 @@ def changeable_values(thing: Any, changer: Any) -> dict[str, str]:
     return values
 
 
-def _watched_parts(thing: Any) -> list[Part]:
-    walk = Walk(lambda value: not _is_long(value) and _is_followed(value), _is_omitted)
+def watched_parts(
+    thing: Any, omits: Callable[[Any, str], bool] | None = None, enters_classes: bool = True
+) -> list[Part]:
+    """Return the parts of an object, within limits on the work. `omits` gets an object and an attribute's name."""
+
+    def enters(value: Any) -> bool:
+        return not _is_long(value) and is_followed(value) and (enters_classes or not isinstance(value, type))
+
+    walk = Walk(enters, lambda owner, name: _is_omitted(owner, name) or bool(omits and omits(owner, name)))
     return list(itertools.islice(walk.parts(Part("", thing)), _MOST_WATCHED_PARTS))
 
 
@@ -147,7 +154,7 @@ def _watched_form(value: Any) -> str:
 
 
 def _parts(thing: Any) -> Iterator[Part]:
-    return Walk(_is_followed, _is_omitted).parts(Part("", thing))
+    return Walk(is_followed, _is_omitted).parts(Part("", thing))
 
 
 def _unread_options(parts: list[Part]) -> set[str]:
@@ -197,7 +204,7 @@ def _is_lookup(thing: Any) -> bool:
     return isinstance(thing, dict) and _is_long(thing) and _are_fields(thing) and _are_fields(thing.values())
 
 
-def _is_followed(thing: Any) -> bool:
+def is_followed(thing: Any) -> bool:
     if _is_array(thing) or _is_lookup(thing):
         return False
     modules = [str(base.__module__) for base in type(thing).__mro__]

@@ -4,12 +4,14 @@ It works one batch at a time, between the calls of the callbacks and on their th
 other code of the user, and Ctrl-C interrupts any of it.
 """
 
+import collections
 import itertools
 import math
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any, NamedTuple, Protocol
 
 import numpy as np
@@ -26,6 +28,11 @@ from dlnode._run._workspace import Run, replace_file
 _LEAD_STEPS = 100  # by which the feed may be ahead of the callbacks for batches
 _SHORTEST_ROUND, _RAMP_STEPS = 4, 16  # as in docs/reference/feed.md
 _HASHING_THREADS = 4  # they outpace the one that reads and writes
+
+_ENDED_UNANNOUNCED = (
+    "{} has ended within epoch {}, after {} batches. It shares state with the model or with the callbacks, so dlnode "
+    "must know its last batch in advance. Pass {} with a number of batches that it has in each epoch"
+)
 
 
 class Batch(NamedTuple):
@@ -46,6 +53,19 @@ class Batches(Protocol):
 
     def abandon_epoch(self) -> None:
         """End the running epoch early."""
+
+    @property
+    def is_last(self) -> bool | None:
+        """Whether the latest batch ends its epoch, or None if only reading further would show that."""
+
+    def keep_last(self, count: int, steps: int) -> None:
+        """Note that a run has done so many steps, and has used all batches but the last `count` ones."""
+
+    def continue_run(self, run: Path, steps: int, in_epoch: int) -> bool:
+        """Report whether the source is still where an interrupted run has left it, and so need not catch up.
+
+        The run's feed has so many training batches, and `in_epoch` batches of this source's next epoch.
+        """
 
 
 @dataclass
@@ -70,6 +90,18 @@ class Feed:
         return self.pooled * min(self.local_steps, max(_SHORTEST_ROUND, step // self.pooled // _RAMP_STEPS))
 
 
+@dataclass
+class _Phase:
+    """The training or the validation of an epoch, while it is written."""
+
+    epoch: int
+    validates: bool
+    rates: Iterator[float]
+    held: Tensors | None = None  # it is not written yet, since only the next batch may show whether it is the last
+    is_last: bool | None = None  # what the source has said of that batch
+    has_ended: bool = False  # whether a batch was written as the last one
+
+
 class Feeder:
     """Epochs count from 1, as in the job."""
 
@@ -88,6 +120,7 @@ class Feeder:
         self.last_step: int | None = None  # the number of steps that may be written, if it is limited
         self.note_batch: Callable[[str, bytes], None] = lambda source, digest: None  # for each one that is read
         self.needed_batch = math.inf  # the first one that stays in the feed, even if a checkpoint covers it
+        self.may_read: Callable[[], bool] | None = None  # if it is set, it allows each further training batch
 
         self.error: Exception | None = None  # with which a source has failed
         self.is_exhausted = False  # whether the training data has ended for good
@@ -95,6 +128,11 @@ class Feeder:
         self.programs: set[bytes] = set()  # the hashes of those that the batches have brought
         self.tracing_seconds = 0.0  # for the batches that were the first to bring one; `seconds` leaves them out
         self.has_been_full = False  # whether it has waited for a checkpoint
+        self._phase: _Phase | None = None
+        self._unended: tuple[int, Iterator[Tensors]] | None = None  # an epoch, and the empty rest of its training
+        self._is_continued = False  # whether the sources need not catch up
+        self._read_steps = 0  # the number of the step after the latest training batch that was read
+        self._validations: collections.Counter[int] = collections.Counter()  # the batches that were read, by epoch
         self._reminder = Reminder()
         self._hashing: ThreadPoolExecutor | None = None  # while the feed is open
         self._first_batch = run.path / "first-batch"  # it has the hash of the values in that batch
@@ -103,6 +141,10 @@ class Feeder:
         """Continue the feed of the run."""
         self.writer = Writer(self.run.path, self.layout, max(_blocks.LEAST_SAVE_BYTES, 2 * self.feed.state_bytes))
         self.position, self.saved_steps = self.writer.position, self.writer.saved_steps
+        at = self.position
+        for validates, reader in (False, self.training), (True, self.validation):
+            in_epoch = at.in_epoch if at.is_validating == validates else 0
+            self._is_continued |= bool(reader and reader.continue_run(self.run.path, at.steps, in_epoch))
         self.items = self._write_all(self.writer)
         self._reminder.start()
         self._hashing = ThreadPoolExecutor(_HASHING_THREADS)
@@ -134,6 +176,11 @@ class Feeder:
             first = end
         return at.steps - first
 
+    @property
+    def trainable_steps(self) -> int:
+        """The number of steps for which the feed has all batches."""
+        return self.written.steps - (0 if self.written.is_validating else self._unpooled)
+
     def advance(self) -> bool:
         """Read the next batch, if that is allowed now. Report whether it was."""
         assert self.writer, "the feed is open"
@@ -158,12 +205,37 @@ class Feeder:
         """Report whether the data has ended or failed, and so many steps and whole epochs are all that it had."""
         if not (self.error or self.is_exhausted):
             return False
-        trainable = self.written.steps - (0 if self.written.is_validating else self._unpooled)
-        return steps >= trainable and epochs >= self.written.epoch - 1
+        return steps >= self.trainable_steps and epochs >= self.written.epoch - 1
 
-    def skip(self, epochs: int) -> None:
-        """Bring the sources past the epochs of a run that an earlier process has finished."""
+    def write_held(self, may_guess: bool) -> None:
+        """Give the nodes all batches that were read. With `may_guess`, a source of unknown length has to continue."""
+        if self._phase and (may_guess or self._phase.is_last is not None):
+            self._write_held(self._phase, bool(self._phase.is_last))
+        if self.writer:
+            self.writer.seal()
+
+    def end_training(self, epoch: int) -> None:
+        """Let a source that is read in step end an epoch, and call its hook for that."""
+        if not self._unended or self._unended[0] > epoch:
+            return
+        (_, rest), self._unended = self._unended, None
+        try:
+            next(rest, None)
+        except _SourceError as failure:
+            raise failure.error from None
+
+    def note_used(self, steps: int, epochs: int) -> None:
+        """Tell the sources how many steps and whole epochs have surely been done. They keep their later batches."""
+        if self.training:
+            self.training.keep_last(self._read_steps - steps, steps)
+        if self.validation:
+            self._validations = collections.Counter({e: n for e, n in self._validations.items() if e > epochs})
+            self.validation.keep_last(self._validations.total(), steps)
+
+    def skip(self, epochs: int, steps: int) -> None:
+        """Bring the sources past the epochs of a run that an earlier process has finished after so many steps."""
         self.position = Position(batches=1, epoch=epochs + 1, is_validating=not self.training)
+        self.saved_steps = steps
         for _ in self._catch_up():
             pass
 
@@ -179,7 +251,7 @@ class Feeder:
 
     def _catch_up(self) -> Iterator[bool]:
         """Bring the sources to the epoch of the position. They are read only if they repeat the run's first batch."""
-        at, is_repeating = self.position, None
+        at, is_repeating = self.position, False if self._is_continued else None
         for epoch, validates, reader in self._phases():
             if (epoch, validates) >= (at.epoch, at.is_validating):
                 return
@@ -192,6 +264,8 @@ class Feeder:
                 if is_repeating is None and not (is_repeating := self._is_first_batch(batch)):
                     reader.abandon_epoch()
                     break
+                self._read_steps += not validates
+                self.note_used(self.saved_steps, epoch)
                 yield True
 
     def _is_first_batch(self, batch: Tensors) -> bool:
@@ -223,40 +297,73 @@ class Feeder:
 
     def _write_phase(self, writer: Writer, epoch: int, validates: bool, reader: Batches) -> Iterator[bool]:
         """Write the training or the validation batches of an epoch, apart from those that the feed has already."""
-        kind = Flags.VALIDATES if validates else Flags.HAS_RATE
         if validates and not self.feed.validates(epoch):
-            writer.append(Tensors([], 0).divided(1), kind | Flags.IS_LAST)
+            writer.append(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
             return
         skipped = writer.position.in_epoch
+        first_step = writer.position.steps - skipped
         rates = itertools.repeat(0.0) if validates else self.feed.rates(writer.position)
-
-        def write(batch: Tensors, flags: int = 0) -> None:
-            if writer.position.batches == 0 or validates and not self.training and not self._first_batch.exists():
-                replace_file(self._first_batch, batch.digest.hex())
-            if not 0 <= (rate := next(rates)) < math.inf:
-                step = writer.position.steps
-                raise ValueError(f"the learning rate of step {step} is {rate} (want a finite number of at least 0)")
-            writer.append(batch, kind | flags, rate)
-
-        held = None  # only the next batch shows whether this one is the last
+        phase = self._phase = _Phase(epoch, validates, rates)
+        batches, latest = self._read(reader, validates), None
         try:
-            for index, batch in enumerate(self._read(reader, validates)):
-                if held and index > skipped:
-                    while not validates and self.last_step is not None and writer.position.steps >= self.last_step:
-                        yield False
-                    write(held)
-                held = batch
+            if not validates and not skipped:
+                yield from self._awaiting_turn()
+            for index, latest in enumerate(batches):
+                if validates:
+                    self._validations[epoch] += 1
+                else:
+                    self._read_steps = first_step + index + 1
+                while phase.held and not validates and self._is_far_ahead():
+                    yield False
+                self._write_held(phase, is_last=False)
+                phase.held, phase.is_last = latest if index >= skipped else None, reader.is_last
                 yield True
+                if validates or not self.may_read or phase.is_last is None or index + 1 < skipped:
+                    continue
+                self._write_held(phase, phase.is_last)
+                if phase.has_ended:
+                    self._unended = epoch, batches
+                    return
+                yield from self._awaiting_turn()
         except _SourceError:
-            if held and index >= skipped:
-                write(held)
+            self._write_held(phase, is_last=False)
             raise
-        if held:
-            write(held, Flags.IS_LAST)
-        elif validates:
-            raise _SourceError(ValueError(f"validation_data has no batches left in epoch {epoch}"))
+        self._end_phase(phase, latest, has_new_batches=writer.position.in_epoch > skipped)
+
+    def _awaiting_turn(self) -> Iterator[bool]:
+        while self.may_read and not self.may_read():
+            yield False
+
+    def _is_far_ahead(self) -> bool:
+        return self.last_step is not None and self.written.steps >= self.last_step
+
+    def _end_phase(self, phase: _Phase, latest: Tensors | None, has_new_batches: bool) -> None:
+        """`latest` is the last batch that the source had."""
+        if phase.has_ended:
+            return
+        if has_new_batches and not phase.held:
+            name, remedy = ("validation_data", "validation_steps") if phase.validates else ("x", "steps_per_epoch")
+            raise _SourceError(ValueError(_ENDED_UNANNOUNCED.format(name, phase.epoch, self.written.in_epoch, remedy)))
+        if latest:
+            phase.held = latest
+            self._write_held(phase, is_last=True)
+        elif phase.validates:
+            raise _SourceError(ValueError(f"validation_data has no batches left in epoch {phase.epoch}"))
         else:
             self.is_exhausted = True
+
+    def _write_held(self, phase: _Phase, is_last: bool) -> None:
+        assert self.writer, "the feed is open"
+        batch, phase.held, at = phase.held, None, self.writer.position
+        if not batch:
+            return
+        if at.batches == 0 or phase.validates and not self.training and not self._first_batch.exists():
+            replace_file(self._first_batch, batch.digest.hex())
+        if not 0 <= (rate := next(phase.rates)) < math.inf:
+            raise ValueError(f"the learning rate of step {at.steps} is {rate} (want a finite number of at least 0)")
+        kind = Flags.VALIDATES if phase.validates else Flags.HAS_RATE
+        self.writer.append(batch, kind | (Flags.IS_LAST if is_last else 0), rate)
+        phase.has_ended = is_last
 
     # Reading
 

@@ -35,7 +35,6 @@ from dlnode._patching import intercepted, wrapped
 __all__ = ["EpochIterator", "Functional", "ReLUOperation", "core_ops", "legacy_image", "nn_ops", "numpy_ops"]
 
 
-
 def is_built_in(definition: Any) -> bool:
     """Report whether Keras defines a class or a function."""
     return str(getattr(definition, "__module__", "")).startswith("keras.src.")
@@ -496,6 +495,11 @@ def count_epoch(epochs: EpochIterator) -> None:
     """Count an epoch that was not read. From Keras 3.16, the count seeds the order of a PyDataset or a sampler."""
     if hasattr(epochs.data_adapter, "_epoch"):
         epochs.data_adapter._epoch += 1
+
+
+def has_ended_pass(epochs: EpochIterator) -> bool:
+    """Report whether the element that was just read is known to be the last one of the data."""
+    return bool(epochs._num_batches and epochs._steps_seen >= epochs._num_batches)
 
 
 def stop_workers(epochs: EpochIterator) -> None:

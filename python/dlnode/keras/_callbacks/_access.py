@@ -1,4 +1,4 @@
-"""Notices when a hook first uses the values of some variables, so that those can be loaded or refused then."""
+"""Notices when some code first uses the values of some variables, so that those can be loaded or refused then."""
 
 import contextlib
 from collections.abc import Callable, Iterator
@@ -17,6 +17,7 @@ class Tripwire:
     """Calls a function just before any code reads or assigns one of some variables, unless it `ignores` that use.
 
     While it is armed, each variable has a subclass of its own class, in which a property precedes the stored value.
+    It stays armed until the function disarms it.
     """
 
     def __init__(self, on_access: Callable[[], None], ignores: Callable[[Any], bool] | None = None) -> None:
@@ -49,24 +50,18 @@ class Tripwire:
         self.classes = {}
 
     def _trip(self, owner: Any) -> None:
-        if id(owner) in self.classes:
-            self.disarm()
+        if id(owner) in self.classes and not (self.ignores and self.ignores(owner)):
             with _private.outside_traces():
                 self.on_access()
 
     def _subclass(self, kind: type, attribute: str) -> type:
         def read(owner: Any) -> Any:
-            if self.ignores and self.ignores(owner):
-                return vars(owner)[attribute]
             self._trip(owner)
-            return getattr(owner, attribute)
+            return vars(owner)[attribute]
 
         def write(owner: Any, value: Any) -> None:
-            if self.ignores and self.ignores(owner):
-                vars(owner)[attribute] = value
-                return
             self._trip(owner)
-            setattr(owner, attribute, value)
+            vars(owner)[attribute] = value
 
         if kind not in self.subclasses:
             self.subclasses[kind] = type(kind.__name__, (kind,), {"__slots__": (), attribute: property(read, write)})

@@ -10,8 +10,9 @@ from collections.abc import Callable
 from dlnode._json import Json
 from dlnode.keras import _optimizer
 from dlnode.keras._callbacks import _changes
-from dlnode.keras._callbacks._access import Tripwire
 from dlnode.keras._callbacks._hooks import REMEDY, Hooks
+from dlnode.keras._callbacks._lending import Lender, Loan
+from dlnode.keras._callbacks._weights import Weights
 from dlnode.keras._converted import Converted
 from dlnode.keras._objects import describe
 
@@ -25,15 +26,13 @@ class Stopped(Exception):  # noqa: N818
 
 
 class BatchLogs:
-    """Epochs count from 1, and steps from the start of the run, as in the job.
-
-    `load` gives the model the state after a step.
-    """
+    """Epochs count from 1, and steps from the start of the run, as in the job."""
 
     def __init__(
-        self, t: Converted, first_step: int, hooks: Hooks, load: Callable[[int], None], say: Callable[[str], None]
+        self, t: Converted, hooks: Hooks, weights: Weights, lender: Lender, say: Callable[[str], None]
     ) -> None:
-        self.t, self.first_step, self.load = t, first_step, load  # first_step is the optimizer's at the start
+        self.t, self.weights, self.lender = t, weights, lender
+        self.first_step = weights.run.optimizer_step  # the optimizer's at the start
         self.hooks, self.model, self.numbers, self.say = hooks, t.model, t.epochs.numbers, say
         self.callbacks = t.callbacks.for_batches
         self.period = 1 if t.pooling else t.model.steps_per_execution  # the batches for which hooks are called once
@@ -41,8 +40,6 @@ class BatchLogs:
         self.newest = 0  # the state version of the last log that was added
         self.shown: tuple[int, int] | None = None  # the epoch and the number of the last training batch that was shown
         self.step = 0  # whose state the running hook has to see; no later hook needs an earlier one
-        self.loaded_step: int | None = None  # whose state the model has
-        self.tripwire = Tripwire(self.load_state)
 
     def add(self, logs: list[Json]) -> None:
         """Queue the logs of a report. After a failure, the nodes may report a batch again.
@@ -64,28 +61,37 @@ class BatchLogs:
         optimizer = self.model.optimizer
         rate = _changes.scalars(optimizer)[_changes.RATE]
         self.step = max(self.step, before)
-        with self.tripwire.watching():
-            while self.queue and (log := self.queue[0])["epoch"] <= epoch:
-                if log["epoch"] < epoch:
-                    self.queue.popleft()
-                    continue
-                if log.get("validation"):
-                    break
-                step, first = before + log["batch"] + 1, self._first_batch(log)
-                self._note(epoch, log)
-                if self.hooks.open_batch != (self.numbers[epoch - 1], first):
-                    self.hooks.open_batch = self.numbers[epoch - 1], first
-                    self._move_to(self.step if self.t.has_rounds else before + first)
-                    self._begin(log, "train")
-                if log.get("last"):
-                    self.step = step
-                    break
+        while self.queue and (log := self.queue[0])["epoch"] <= epoch:
+            if log["epoch"] < epoch:
                 self.queue.popleft()
-                self._require_rate(rate)
-                self._move_to(step)
-                if self._end(log, "train") and self.model.stop_training:
-                    self.hooks.is_stopped = True
-                    raise Stopped({"epoch": epoch, "step": step, "train": log["values"], "learning_rate": rate})
+                continue
+            if log.get("validation"):
+                break
+            step, first = before + log["batch"] + 1, self._first_batch(log)
+            self._note(epoch, log)
+            if self.hooks.open_batch != (self.numbers[epoch - 1], first):
+                self.hooks.open_batch = self.numbers[epoch - 1], first
+                self._move_to(self.step if self.t.has_rounds else before + first)
+                self._begin(log["batch"], "train", self.step)
+            if log.get("last"):
+                self.step = step
+                break
+            self.queue.popleft()
+            self._require_rate(rate)
+            self._move_to(step)
+            if self._end(log, "train", step) and self.model.stop_training:
+                self.hooks.is_stopped = True
+                raise Stopped({"epoch": epoch, "step": step, "train": log["values"], "learning_rate": rate})
+        self._require_rate(rate)
+
+    def begin_early(self, epoch: int, batch: int) -> None:
+        """Begin a training batch before it is read, if its hooks have not begun it. All earlier ones were shown."""
+        place = self.numbers[epoch - 1], batch
+        if self.hooks.open_batch == place or batch % (self.period * self.t.pooled_batches) or self.t.has_rounds:
+            return
+        rate = _changes.scalars(self.model.optimizer)[_changes.RATE]
+        self.hooks.open_batch = place
+        self._begin(batch, "train", self.step)
         self._require_rate(rate)
 
     def _require_rate(self, rate: float | None) -> None:
@@ -95,18 +101,9 @@ class BatchLogs:
 
     def _move_to(self, step: int) -> None:
         self.step = step
-        if step != self.loaded_step and self.callbacks:
+        if step != self.weights.step and self.callbacks:
             _optimizer.set_iterations(self.model.optimizer, self.first_step + step)  # loggers read it
-            if not self.tripwire.is_armed:
-                metrics = self.model.metrics_variables if self.t.hides_layers else []  # only a traced step has them
-                self.tripwire.arm([*self.hooks.watch.variables(), *metrics])
-
-    def load_state(self) -> None:
-        """Give the model the state of the present step, unless it has that."""
-        if self.loaded_step != self.step:
-            self.require_unchanged()
-            self.load(self.step)
-            self.loaded_step = self.step
+            self.weights.step = None
 
     def show_last(self, epoch: int) -> None:
         """Show the end of an epoch's last batch, once the model has the state of the epoch."""
@@ -117,7 +114,7 @@ class BatchLogs:
     def show_validation(self, epoch: int) -> Json | None:
         """If a hook sets `stop_evaluating`, return the logs up to its batch."""
         for log in self.take_validation(epoch):
-            self._begin(log, "test")
+            self._begin(log["batch"], "test")
             if self._end(log, "test") and self.model.stop_evaluating:
                 return self._logs(log, "test")
         return None
@@ -146,27 +143,30 @@ class BatchLogs:
         """Return the first of the batches that were pooled with that of a log."""
         return int(log["batch"] - log["batch"] % self.t.pooled_batches)
 
-    def _begin(self, log: Json, phase: str) -> None:
-        if log["batch"] % self.period == 0:
-            self._call(f"on_{phase}_batch_begin", self._first_batch(log), None)
+    def _begin(self, batch: int, phase: str, step: int | None = None) -> None:
+        if batch % self.period == 0:
+            self._call(f"on_{phase}_batch_begin", batch - batch % self.t.pooled_batches, {}, step)
 
-    def _end(self, log: Json, phase: str) -> bool:
+    def _end(self, log: Json, phase: str, step: int | None = None) -> bool:
         """Report whether Keras calls the hooks for the end of this batch."""
         if (log["batch"] + 1) % self.period and not log.get("last"):
             return False
         logs = self._logs(log, phase)
         self.t.show_in_metrics(logs)
-        self._call(f"on_{phase}_batch_end", log["batch"], logs)
+        self._call(f"on_{phase}_batch_end", log["batch"], logs, step)
         return True
 
     def _logs(self, log: Json, phase: str) -> Json:
         values = dict(zip(self.t.job_scalars, map(float, log["values"])))
         return self.t.logs(values, is_validation=phase == "test")
 
-    def _call(self, hook: str, batch: int, logs: Json | None) -> None:
-        with self.hooks.guarding():
+    def _call(self, hook: str, batch: int, logs: Json, step: int | None) -> None:
+        """The hooks get the state after a step. Without one, the model has the state of its epoch already."""
+        if not self.callbacks:
+            return
+        with self.hooks.guarding(), self.lender.lending(Loan(step, has_counter=True)):
             for callback in self.callbacks:
-                getattr(callback, hook)(batch, {} if logs is None else logs)
+                getattr(callback, hook)(batch, logs)
 
     def _note(self, epoch: int, log: Json) -> None:
         """Say if batches are missing. A round of local steps has logs only for its last batch, which is no loss."""

@@ -23,8 +23,9 @@ TRAINABLE = "which layers are trainable"
 class Watch:
     """Remembers the state of a program. It does nothing unless one of the callbacks could change that."""
 
-    def __init__(self, request: Request) -> None:
-        self.request, self.model = request, request.model
+    def __init__(self, request: Request, is_forced: bool = False) -> None:
+        """If it `is_forced`, it watches the model without such a callback too."""
+        self.request, self.model, self.is_forced = request, request.model, is_forced
         self.values: dict[int, tuple[Any, Any]] = {}  # by the id of a variable: its tensor, and its values in NumPy
         self.settings: dict[str, Any] = {}  # by the kind of a change
         self.checksums: dict[str, list[Any]] = {}  # by the name of an argument with data
@@ -32,7 +33,7 @@ class Watch:
 
     @property
     def is_on(self) -> bool:
-        return self.request.callbacks.has_custom_code
+        return self.is_forced or self.request.callbacks.has_custom_code
 
     def remember(self) -> None:
         """Take the present state for the unchanged one."""

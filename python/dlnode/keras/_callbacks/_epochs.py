@@ -16,7 +16,6 @@ import numpy as np
 from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._history import History
-from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _private
 from dlnode.keras._callbacks import _changes, _logs, _validation
 from dlnode.keras._callbacks._batch_logs import BatchLogs
@@ -24,7 +23,7 @@ from dlnode.keras._callbacks._fed_changes import FedChanges
 from dlnode.keras._callbacks._hooks import Hooks
 from dlnode.keras._callbacks._progress import Progress
 from dlnode.keras._callbacks._roles import minimizes
-from dlnode.keras._callbacks._weights import Weights
+from dlnode.keras._callbacks._sources import Sources
 from dlnode.keras._converted import Converted
 
 _IMPURE_SCHEDULER = "the function of LearningRateScheduler has given another rate than it did before training"
@@ -36,17 +35,17 @@ class EpochCallbacks:
     def __init__(
         self,
         t: Converted,
-        run: Run,
         history: History,
         hooks: Hooks,
         progress: Progress,
         batches: BatchLogs,
+        sources: Sources | None,
         show_batches: Callable[[], None],
     ) -> None:
+        self.weights, self.sources, run = batches.weights, sources, batches.weights.run
         self.t, self.run, self.hooks, self.progress = t, run, hooks, progress
         self.history, self.batches, self.show_batches = history, batches, show_batches
         self.model, self.callbacks, self.numbers = t.model, t.callbacks, t.epochs.numbers
-        self.weights = Weights(t, run, hooks, progress.say)
         self.rates = t.epoch_rates(run.optimizer_step) if t.callbacks.scheduler else []
         self.ended = 0  # the number of epochs whose end the callbacks have seen
         self.logs: dict[str, Any] = {}  # of the last of those
@@ -126,7 +125,6 @@ class EpochCallbacks:
         self.batches.require_unchanged()
         self.batches.require_same_data()
         self.weights.load(state)
-        self.batches.loaded_step = _checkpoints.manifest(state)["step"]
         for epoch in history[first:]:
             self.hooks.hashes[self.numbers[epoch["epoch"] - 1]] = _checkpoints.model_sha256(state)
             self._end(self._as_report(epoch), is_observed=True)
@@ -197,6 +195,8 @@ class EpochCallbacks:
         if epoch > self.begun and self.callbacks.sets_rate and epoch - 1 in self.progress.ends:
             step = self.run.optimizer_step + self.progress.ends[epoch - 1]
             _optimizer.set_iterations(self.model.optimizer, step)  # a scheduler may read it
+        if epoch > self.begun and self.sources:
+            self.sources.begin_epoch()
         self.hooks.begin_epoch(self.numbers[epoch - 1], is_observed)
 
     def _end(self, report: Json, is_observed: bool, is_cut: bool = False) -> None:
@@ -211,8 +211,10 @@ class EpochCallbacks:
             if not math.isclose(_optimizer.current_rate(optimizer), planned, rel_tol=1e-5, abs_tol=1e-37):
                 raise RuntimeError(_IMPURE_SCHEDULER)
         if is_observed and self.batches.queue:
-            with self.hooks.noting_scalars():  # a change for the last batch is one between two epochs
+            with self.hooks.noting_scalars(), self.guarding():  # a change for the last batch is one between epochs
                 self.batches.show_last(epoch)
+        if self.sources:
+            self.sources.feeder.end_training(epoch)
         self.logs, validated = self._logs(report), self._validation_logs(report)
         given = dict(self.logs)
         if validated or is_cut and self.t.request.validation and self.t.epochs.validates(self.numbers[epoch - 1]):
@@ -232,11 +234,13 @@ class EpochCallbacks:
     def _validate(self, listeners: list[Any], epoch: int, logs: Json, is_observed: bool) -> None:
         """Call the hooks of a validation. Keras repeats it if the nodes' `logs` are not those of the present model."""
         self.model.stop_evaluating = False
-        self.hooks.call(listeners, "on_test_begin", {})
+        with self.guarding():
+            self.hooks.call(listeners, "on_test_begin", {})
         with self.hooks.noting_scalars(), self.hooks.noting_stop():
             if not logs or is_observed and self._has_changed_validation():
                 self.batches.take_validation(epoch)
-                logs = _validation.validate(self.t.request)
+                with self.hooks.lending():
+                    logs = _validation.validate(self.t.request)
             else:
                 logs = self.batches.show_validation(epoch) or logs
                 self.t.show_in_metrics(logs)  # as in Keras, validation resets the metrics
@@ -245,9 +249,15 @@ class EpochCallbacks:
         self.logs |= {f"val_{key}": log for key, log in logs.items()}
         self.hooks.call(listeners, "on_test_end", logs)
 
+    def guarding(self) -> contextlib.AbstractContextManager[None]:
+        """Return a block for the hooks within an epoch, which notices their changes of data that was read ahead."""
+        return self.sources.guarding() if self.sources else contextlib.nullcontext()
+
     def _has_changed_validation(self) -> bool:
         if not self.callbacks.may_change_validation:
             return False
+        if self.sources and self.sources.needs_new_validation():
+            return True
         watch = self.hooks.watch
         return bool(self.model.stop_evaluating or watch.model_changes() or "validation_data" in watch.data_changes())
 

@@ -4,7 +4,7 @@ A fit is usually one run. If callbacks change something that the run cannot foll
 """
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import keras
@@ -30,6 +30,8 @@ class Hooks:
         self.set_scalars: set[str] = set()  # the kinds of the optimizer's scalars that observers have set
         self.has_set_rate = False  # at any time
         self.hashes: dict[int, str | None] = {}  # of the model after each epoch whose weights the callbacks have seen
+        # Returns the block in which a hook may use the model as it is. The follower of a run sets this.
+        self.lending: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
 
     def begin_training(self, epochs: int, steps: int | None, is_observed: bool) -> None:
         """Call `on_train_begin`, unless an earlier run of the fit has."""
@@ -92,7 +94,8 @@ class Hooks:
                 continue
             is_late = hook in ("on_train_begin", "on_epoch_begin")  # after these, Keras still trains on one batch
             with self.noting_scalars(), self.guarding(), contextlib.nullcontext() if is_late else self.noting_stop():
-                method(*arguments)
+                with self.lending():
+                    method(*arguments)
             self.watch.has_run_hooks = True
 
     def guarding(self) -> contextlib.AbstractContextManager[None]:

@@ -11,7 +11,7 @@ from dlnode._refusals import TranslationError
 _BYTES = 4  # of a checksum
 
 _OTHER_DATA = (
-    "{}: it has other settings or files than in {}, and does not give the batches of that run again. "
+    "{}: it begins as in {}, but does not give the batches of that run again. "
     "To continue that run on this data, pass same_data=True. To begin a new one, choose another dir"
 )
 
@@ -50,11 +50,14 @@ class Rereading:
         sources = self.sources.values()
         return any(source.count < source.needed for source in sources) and not any(s.differs for s in sources)
 
+    def other_source(self) -> str:
+        """Return the name of a source that has not given the batches that were expected, or an empty text."""
+        names = (name for name, source in self.sources.items() if source.differs)
+        return next(names, "x" if self.training and self.training.count < self.training.needed else "")
+
     def require_same(self) -> None:
-        """Refuse the data unless it has given all the batches that were expected."""
-        names = [name for name, source in self.sources.items() if source.differs]
-        if names or self.training and self.training.count < self.training.needed:
-            raise TranslationError(_OTHER_DATA.format(names[0] if names else "x", self.run))
+        if name := self.other_source():
+            raise TranslationError(_OTHER_DATA.format(name, self.run))
 
 
 class _Checksums:

@@ -56,6 +56,18 @@ class Callbacks:
         """Update `for_batches`. A callback may give itself such a hook when an epoch begins, as that of tqdm does."""
         self.for_batches[:] = [c for c in self.observers if _batch_hooks(c, _TRAINING_HOOKS + _VALIDATION_HOOKS)]
 
+    def named_hooks(self, names: list[str]) -> list[Any]:
+        """Return those hooks of the observers that have one of some names, and do something."""
+        return [getattr(callback, name) for callback in self.observers for name in _batch_hooks(callback, names)]
+
+    @property
+    def train_batch_hooks(self) -> list[Any]:
+        return self.named_hooks(_TRAINING_HOOKS)
+
+    @property
+    def test_batch_hooks(self) -> list[Any]:
+        return self.named_hooks(_VALIDATION_HOOKS)
+
     @property
     def needs_batch_logs(self) -> bool:
         """Whether a callback has a hook for batches, or could get one."""

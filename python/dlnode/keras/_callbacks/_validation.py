@@ -11,9 +11,12 @@ def validate(request: Request) -> dict[str, Any]:
     """Return the logs of a validation, without their prefix. Only the hooks for its batches are called."""
     assert request.validation, "the caller has checked that the epoch has a validation"
     given, reading = request.validation.given, request.validation.reading
+    x, source = given.x, request.validation.source
+    if source and source.fed and (backlog := source.fed.reader.backlog):  # the feed may have taken these batches
+        x = (element for element in backlog.first(reading.steps))
     logs = keras.Model.evaluate(  # a model's own method would only pass a validation on, but may preprocess other data
         request.model,
-        given.x,
+        x,
         given.y,
         sample_weight=given.weight,
         batch_size=reading.batch_size,

@@ -25,6 +25,7 @@ class Weights:
         self.tensors, self.trained, self.optimizer = t.tensors, t.trained, t.optimizer
         self.others = t.other_tensors(step=1)
         self.lost_best: int | None = None  # the epoch for whose weights `recover_best` has taken later ones
+        self.step: int | None = None  # of the run, if the model has the whole state after it
 
     def load(self, checkpoint: Path) -> None:
         """Put the trained weights and the optimizer state of a checkpoint into the model."""
@@ -32,6 +33,7 @@ class Weights:
         if missing := [name for name in absent if self.tensors[name].variable.trainable]:
             raise ProgramError(f"{checkpoint} lacks the tensors {', '.join(missing)}")
         self.t.load_others(checkpoint, self.others, self.run, self.hooks.watch)
+        self.step = _checkpoints.manifest(checkpoint)["step"]
 
     def apply_averages(self) -> bool:
         """Give the model the averaged weights of an optimizer with use_ema. Report whether there are any."""
@@ -56,6 +58,7 @@ class Weights:
         return sha256
 
     def _load(self, path: Path, tensors: dict[str, Tensor]) -> list[str]:
+        self.step = None
         return self.t.load(path, tensors, self.hooks.watch)
 
     def _best_epoch(self) -> int | None:

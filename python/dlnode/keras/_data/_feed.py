@@ -2,7 +2,9 @@
 
 import itertools
 import math
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -22,13 +24,18 @@ from dlnode.keras._data._source import Source
 
 _SCHEDULED_STEPS = 1000  # whose learning rates are computed at once
 
+# Returns the block in which a source runs. It is told whether that is the one for validation.
+type Lending = Callable[[bool], AbstractContextManager[None]]
 
-def feed_of(t: Converted, run: Run) -> Feed:
+_END = object()
+
+
+def feed_of(t: Converted, run: Run, lending: Lending) -> Feed:
     job = _job_file.read(run.path / "job.yaml")
     largest = int(job["feed"]["largest_batch"])
 
     def batches(source: Source | None, is_training: bool) -> _Batches | None:
-        return _Batches(t, source.fed.reader, is_training, largest) if source and source.fed else None
+        return _Batches(t, source.fed.reader, is_training, largest, lending) if source and source.fed else None
 
     variables = [*t.model.optimizer.variables, *t.model.trainable_weights]
     return Feed(
@@ -48,19 +55,35 @@ def feed_of(t: Converted, run: Run) -> Feed:
 
 
 class _Batches:
-    def __init__(self, t: Converted, reader: Reader, is_training: bool, largest: int) -> None:
+    def __init__(self, t: Converted, reader: Reader, is_training: bool, largest: int, lending: Lending) -> None:
         self.t, self.reader, self.is_training, self.largest = t, reader, is_training, largest
+        self.lending = lambda: lending(not is_training)
+
+    @property
+    def is_last(self) -> bool | None:
+        return self.reader.is_last
+
+    def _elements(self) -> Iterator[Any]:
+        elements = self.reader.epoch()
+        while True:
+            with self.lending():
+                element = next(elements, _END)
+            if element is _END:
+                return
+            yield element
 
     def epoch(self) -> Iterator[Batch | Tensors]:
         """Yield the batches of the next epoch. If that has none, yield those of the epoch after it."""
         for is_second in False, True:
             has_batches = False
-            for element in self.reader.epoch():
+            for element in self._elements():
                 if is_second and not has_batches:
                     warn(EMPTY_EPOCHS)
                 has_batches = True
                 if batch := self._convert(element):
                     yield batch
+                elif self.reader.backlog:
+                    self.reader.backlog.forget_given()
             if has_batches:
                 return
 
@@ -74,10 +97,20 @@ class _Batches:
         return self.t.for_feed(batch, self.is_training) if size else None
 
     def skip_epoch(self) -> None:
-        self.reader.skip_epoch()
+        with self.lending():
+            self.reader.skip_epoch()
 
     def abandon_epoch(self) -> None:
-        self.reader.abandon_epoch()
+        with self.lending():
+            self.reader.abandon_epoch()
+
+    def keep_last(self, count: int, steps: int) -> None:
+        self.reader.used_steps = steps
+        if self.reader.backlog:
+            self.reader.backlog.keep_last(count)
+
+    def continue_run(self, run: Path, steps: int, in_epoch: int) -> bool:
+        return self.reader.continue_run(run, steps, in_epoch)
 
 
 class _Rates:

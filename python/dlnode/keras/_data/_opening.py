@@ -12,10 +12,12 @@ from dlnode._refusals import NeedsFeed, Refusals, SeveralShapes, TranslationErro
 from dlnode._run._workspace import Workspace
 from dlnode.keras import _private
 from dlnode.keras._arguments import Data, Request, Sizing
+from dlnode.keras._callbacks._access import Tripwire
 from dlnode.keras._converted import Converted
 from dlnode.keras._data import _tf_data
-from dlnode.keras._data._batches import Batch
-from dlnode.keras._data._source import SEVERAL_SHAPES
+from dlnode.keras._data._batches import Batch, are_arrays
+from dlnode.keras._data._sharing import reaches, shared_state
+from dlnode.keras._data._source import SEVERAL_SHAPES, Source
 from dlnode.keras._data._sources import open_fed, open_source, stand_in, survey
 
 EXAMPLE = "example"  # the directory in a run that has one batch of its fed training data
@@ -58,13 +60,32 @@ def _open(request: Request, some: list[Data], refusals: Refusals) -> None:
         is_probing = keras.backend.backend() != "tensorflow" and not data.reading.is_validation
         data.reading.is_building = is_probing and _private.builds_in_an_epoch(request.model)
         data.reading.may_change = callbacks.has_custom_code
+        data.reading.shares_state = _shares_state(data, request)
         with refusals.about(data.name):
             if data.reading.is_validation and callbacks.reads_validation_batches:
                 data.source = open_fed(data.given, data.reading, "a callback gets the logs of its batches")
             else:
-                data.source = open_source(data.given, data.reading)
+                data.source = _open_source(data, request.model)
     training = request.training
     training.source = training.source or stand_in(training.given, request.model)
+
+
+def _shares_state(data: Data, request: Request) -> bool:
+    if are_arrays(data.given.x):
+        return False
+    hooks = [] if data.reading.is_validation else request.callbacks.train_batch_hooks
+    return reaches(data.given.x, [request.model]) or bool(hooks and shared_state(data.given, hooks))
+
+
+def _open_source(data: Data, model: keras.Model) -> Source:
+    """A dataset that computes its first batches with the model gives other ones once that has trained."""
+    tripwire = Tripwire(lambda: tripwire.disarm())
+    with tripwire.watching():
+        tripwire.arm(model.trainable_variables)
+        was_armed = tripwire.is_armed
+        source = open_source(data.given, data.reading)
+        uses_model = was_armed and not tripwire.is_armed
+    return open_fed(data.given, data.reading, "it uses the model") if uses_model and not source.fed else source
 
 
 def feed_instead(data: Data, reason: str) -> None:

@@ -3,6 +3,7 @@
 import itertools
 import math
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import keras
@@ -11,14 +12,9 @@ import numpy as np
 from dlnode._refusals import TranslationError
 from dlnode.keras import _private
 from dlnode.keras._data import _tf_data
+from dlnode.keras._data._backlog import Backlog, copied
 from dlnode.keras._data._batches import Batch, count_samples, from_arrays, sliceable
 from dlnode.keras._objects import overrides
-
-# The iterators of the last fits that were refused after their probes, by id. Another fit still gets all their elements.
-_unread: dict[int, tuple[Any, Iterator[Any]]] = {}
-_KEPT_ITERATORS = 2
-
-_PEEKED_BY_KERAS = 2  # elements of a generator, which it keeps
 
 
 def has_epoch_hooks(dataset: Any) -> bool:
@@ -28,11 +24,7 @@ def has_epoch_hooks(dataset: Any) -> bool:
 def _first_copied(elements: Iterator[Any], count: int) -> Iterator[Any]:
     """Yield all elements, and the first ones as copies. Those are read early, and a source may reuse its arrays."""
     for index, element in enumerate(elements):
-        yield keras.tree.map_structure(_copied, element) if index < count else element
-
-
-def _copied(part: Any) -> Any:
-    return part.copy() if isinstance(part, np.ndarray) else part
+        yield copied(element) if index < count else element
 
 
 class ArrayBatches(keras.utils.PyDataset):
@@ -75,8 +67,12 @@ class Reader:
         self.x, self.is_validation = x, is_validation
         self.unread: Iterator[Any] | None = None  # all elements of an iterator, until its first epoch begins
         self.is_iterator = isinstance(x, Iterator) and not isinstance(x, keras.utils.PyDataset)
-        if self.is_iterator:  # Keras takes only generators
-            x = _first_copied(_unread.pop(id(x), (x, x))[1], _PEEKED_BY_KERAS)
+        self.is_last: bool | None = None  # whether the latest element ends its epoch, if that is known
+        self.backlog = Backlog(x) if self.is_iterator else None
+        self.run: Path | None = None  # the latest one that was fed from here
+        self.used_steps = 0  # that it has surely trained
+        if self.backlog:  # Keras takes only generators
+            x = self.backlog.elements()
         self.is_indexed = isinstance(x, keras.utils.PyDataset)
         shuffle = shuffle and self.is_indexed and x.num_batches is not None  # Keras ignores it otherwise
         try:
@@ -131,8 +127,29 @@ class Reader:
         is_continued = self.is_iterator and self.iterator.steps_per_epoch  # a reset would repeat its first elements
         if self.is_validation and not is_continued:
             self.iterator.reset()
-        for *_, elements in self.iterator:
+        for count, (*_, elements) in enumerate(self.iterator, 1):
+            self.is_last = count == self.steps or _private.has_ended_pass(self.iterator) if self.steps else None
+            if self.backlog:
+                self.backlog.give()
             yield elements[0]
+
+    def continue_run(self, run: Path, steps: int, in_epoch: int) -> bool:
+        """Report whether this is the iterator that an earlier fit has left when it interrupted a run.
+
+        Its next epoch then continues the run's feed, which has so many steps. That epoch begins with a stand-in for
+        each of the `in_epoch` batches that the feed has of it.
+        """
+        self.run, backlog = run, self.backlog
+        if not backlog or not self.unread or backlog.left.run != run:
+            return False
+        stand_ins = [backlog.taken[0]] * in_epoch
+        known = backlog.left.given if self.is_validation else max(0, steps - backlog.left.first_step)
+        for _ in itertools.islice(self.unread, known):
+            backlog.give()
+        backlog.keep_last(0)
+        backlog.given = -in_epoch
+        _private.continue_with(self.iterator, itertools.chain(stand_ins, self.unread))
+        return True
 
     def skip_epoch(self) -> None:
         """Call the hooks of an epoch without reading it."""
@@ -146,9 +163,7 @@ class Reader:
         self.iterator.reset()
 
     def close(self) -> None:
-        """End the workers, if an epoch is still running. Keep the probed elements if none has begun."""
-        if self.unread and self.is_iterator:
-            _unread[id(self.x)] = self.x, self.unread
-            for old in list(_unread)[:-_KEPT_ITERATORS]:
-                del _unread[old]
+        """End the workers, if an epoch is still running. Keep the unused elements of an iterator."""
+        if self.backlog:
+            self.backlog.leave(self.run, self.used_steps)
         _private.stop_workers(self.iterator)

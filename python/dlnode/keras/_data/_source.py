@@ -24,6 +24,7 @@ class Reading:
     shuffle: bool | str = False  # as in `model.fit`
     is_validation: bool = False
     may_change: bool = False  # whether a callback could change the data
+    shares_state: bool = False  # whether the data reaches the model, or state of the hooks for batches
     is_building: bool = False  # whether Keras would begin an epoch to build the model
     is_inexact: bool = False  # whether it may resume a run of an earlier release, which mixed and rounded batches
     prefers_storing: bool = False  # whether that run needs stored data, as with machines=

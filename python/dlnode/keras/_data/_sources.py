@@ -71,7 +71,9 @@ def open_fed(data: Batch, reading: Reading, reason: str) -> Source:
     if are_arrays(x):
         x, shuffle = ArrayBatches(data, _batch_size(data, reading), _shuffles_arrays(reading)), False
     reader = Reader(x, reading.steps, shuffle, reading.is_validation)
-    count = _PEEKED_BATCHES if reading.may_change else _PROBED_BATCHES
+    count = _PEEKED_BATCHES if reading.may_change or reading.shares_state else _PROBED_BATCHES
+    if reading.shares_state and not (reader.is_iterator or reader.is_indexed):  # Keras would not keep a second one
+        count = 1
     probed = list(map(to_batch, reader.probe(count, reading.may_change, reading.is_building)))
     if not probed:
         raise ValueError("the dataset is empty")

@@ -24,10 +24,14 @@ from dlnode.keras._arguments import Data, Request
 from dlnode.keras._converted import Converted
 from dlnode.keras._data import _tf_data
 from dlnode.keras._data._batches import are_arrays
+from dlnode.keras._data._sharing import reaches, shared_state
 
 # A source may be random if it has such a name or class. `set_random_seed` does not reach the second kind.
 _RANDOM = re.compile("augment|ImageDataGenerator|permut|rand|rng|shuffl", re.IGNORECASE)
 _UNSEEDED = re.compile("default_rng|Generator|Random|RandomSampler|RandomState|SystemRandom|urandom")
+
+_HOOKS = [name for name in vars(keras.callbacks.Callback) if name.startswith("on_")]
+_CHECKSUMS = 1  # the version of the checksums of fed batches; a run without one may have others, or none
 
 
 class Match(enum.IntEnum):
@@ -57,11 +61,12 @@ class Identity:
 
     def record(self, is_continuation: bool) -> Json:
         """Return what a new run stores. A continuation follows another run of the same fit."""
-        own = {"is_continuation": is_continuation}
+        own: Json = {"is_continuation": is_continuation}
         if is_continuation:
             return own
         data = {data.name: self._data(data) for data in self.request.data if data.is_fed}
-        return own | {"state": self.state, "start": self.start, "arguments": self._arguments(), "data": data}
+        own |= {"state": self.state, "start": self.start, "arguments": self._arguments(), "data": data}
+        return own | {"checksums": _CHECKSUMS}
 
     def note_interruption(self, run: Run) -> None:
         """Let a run recognize the model and the sources as an exception leaves them, for a call in this process."""
@@ -115,6 +120,8 @@ class Identity:
 
     def match(self, run: Run, given: Json) -> tuple[Match, str]:
         """Return the worst match of the fed data, and the name of that argument."""
+        if given.get("had_other_batches") and not self.request.same_data:
+            return Match.OTHER, given["had_other_batches"]
         matches = ((self._match(run, given, data), data.name) for data in self.request.data if data.is_fed)
         return max(matches, default=(Match.EQUAL, ""))
 
@@ -143,6 +150,47 @@ class Identity:
         if _tf_data.is_dataset(data.given.x) and _depends_on_timing(data.given.x):
             return True
         return any(map(_UNSEEDED.fullmatch if self.is_seeded else _RANDOM.search, names_in(data.given.x)))
+
+    def can_verify(self, run: Run) -> bool:
+        """Report whether the fed data has to give the batches of a run again, if it is the data of that run.
+
+        Only that shows a change in what a source reads from outside, such as a database.
+        """
+        given, fed = run.given or {}, self._fed_sources()
+        if given.get("checksums") != _CHECKSUMS or given.get("data_uses_model") or not fed:
+            return False
+        for data in fed:
+            old, new = given["data"][data.name], self._data(data)
+            is_left = given.get("left", {}).get(data.name) == self.objects[data.name] and old != new
+            if is_left or any(old[name] != new[name] for name in ("first_batch", "code", "order")):
+                return False
+        return all(self._is_reproducible(data) for data in self.request.data if data.is_fed)
+
+    def may_be_outdated(self, run: Run) -> bool:
+        """Report whether the data of a finished run could have changed without any way to tell."""
+        is_comparable = (run.given or {}).get("checksums") == _CHECKSUMS
+        return is_comparable and bool(self._fed_sources()) and not self.can_verify(run)
+
+    def _fed_sources(self) -> list[Data]:
+        """Return the fed data, apart from arrays, which are compared as a whole."""
+        return [data for data in self.request.data if data.is_fed and not are_arrays(data.given.x)]
+
+    def _is_reproducible(self, data: Data) -> bool:
+        """Report whether a source gives the same batches when it is read without the callbacks and without training."""
+        x, callbacks = data.given.x, self.request.callbacks
+        if _tf_data.is_dataset(x) and _depends_on_timing(x):
+            return False
+        hooks = callbacks.named_hooks(_HOOKS)
+        if hooks and shared_state(data.given, hooks) or reaches(x, [self.request.model, *callbacks.all]):
+            return False
+        is_shuffled = bool(data.reading.shuffle) and (are_arrays(x) or isinstance(x, keras.utils.PyDataset))
+        is_random = any(map(_RANDOM.search, names_in(x)))
+        if not self.is_seeded:
+            layers = _private.all_layers(self.request.model)  # Keras may run the leading ones on each batch
+            return not (is_random or is_shuffled or any(_RANDOM.search(type(layer).__name__) for layer in layers))
+        if is_random and getattr(x, "workers", 1) > 1:
+            return False
+        return not ((is_random or is_shuffled) and any(map(_RANDOM.search, names_in(hooks))))
 
     def may_repeat(self, run: Run) -> bool:
         """Report whether a finished run has this fit's exact start.

@@ -23,6 +23,10 @@ _UNIDENTIFIED = (
     "{}: {} may have had other data, since this begins with another batch, and dlnode cannot tell whether that is by "
     "chance. To resume that run, pass same_data=True. To begin a new one, choose another dir"
 )
+_UNVERIFIABLE = (
+    "the result of {} is not taken, since reading its data again would not show whether that has changed "
+    "(if it has not, pass same_data=True)"
+)
 
 
 @dataclass
@@ -79,11 +83,14 @@ class Jobs:
     def resume(self, newest: Planned) -> tuple[Planned, Run] | None:
         """Return the run that this fit continues or repeats, and the conversion by the rules with which it began."""
         if resumed := self._resume_interrupted(newest):
+            self._verify_later(resumed[1])
             return resumed
         for run in self.workspace.finished():
             is_same = run.version == newest.t.version and run.key == newest.key
             if is_same and self.identity.may_repeat(run) and self._is_repeated(run, newest) and self._take(run, newest):
-                say(f"{run.path} has finished this fit, so its result is taken. To train again, choose another dir")
+                self._verify_later(run)
+                taken = "is taken if the data is the same" if newest.t.request.must_repeat_data else "is taken"
+                say(f"{run.path} has finished this fit, so its result {taken}. To train again, choose another dir")
                 return newest, run
         for match, name, planned, run in sorted(self.doubts, key=lambda doubt: doubt[0]):
             if not newest.t.request.same_data and match == Match.UNKNOWN:
@@ -92,6 +99,11 @@ class Jobs:
                 newest.t.request.must_repeat_data = not newest.t.request.same_data
                 return planned, run
         return None
+
+    def _verify_later(self, run: Run) -> None:
+        """Have the fed data compared with the batches of a run, while it is read up to where that was."""
+        request = self.identity.request
+        request.must_repeat_data |= not request.same_data and self.identity.can_verify(run)
 
     def _resume_interrupted(self, newest: Planned) -> tuple[Planned, Run] | None:
         """Return an unfinished run of this fit, or a finished one that has led to an unfinished one."""
@@ -130,7 +142,12 @@ class Jobs:
 
     def _is_repeated(self, run: Run, planned: Planned) -> bool:
         """Report whether a finished run with the arguments of this fit has done all that this would do."""
-        return self._match(run, planned.t, {})[0] == Match.EQUAL and self._has_effects(run, is_on_the_way=False)
+        if self._match(run, planned.t, {})[0] != Match.EQUAL or not self._has_effects(run, is_on_the_way=False):
+            return False
+        if self.identity.may_be_outdated(run) and not planned.t.request.same_data:
+            self.reasons[run.path] = _UNVERIFIABLE.format(run.path.name)
+            return False
+        return True
 
     def _has_effects(self, run: Run, is_on_the_way: bool) -> bool:
         if obstacle := self.effects.obstacle(run, is_on_the_way):
