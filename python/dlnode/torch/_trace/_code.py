@@ -1,5 +1,6 @@
 """Looks at the user's Python code: which line runs, and what a step does that no object shows."""
 
+import ast
 import contextlib
 import dis
 import inspect
@@ -23,6 +24,7 @@ from dlnode._walk import is_installed
 _TORCH, _DLNODE = (os.path.dirname(str(package.__file__)) + os.sep for package in (torch, dlnode))
 _WARNINGS = warnings.__name__, "_py_warnings"  # the modules that write those
 _CLOCKS = {time.time, time.monotonic, time.perf_counter, time.time_ns, time.perf_counter_ns}
+_TESTS_FOR_NAN = {"isnan", "isinf", "isfinite"}
 
 
 class Line(NamedTuple):
@@ -82,6 +84,25 @@ class Place(NamedTuple):
     def converting_module(self) -> dict[str, Any] | None:
         """The global variables of the acting line, if that calls `float` or `int`."""
         return self.variables if re.search(r"(?<![\w.])(float|int)\(", linecache.getline(*self.acting)) else None
+
+    @property
+    def is_check(self) -> bool:
+        """Whether the acting line only makes sure that all is well: it asserts, raises an error or tests for NaN."""
+        try:
+            tree = ast.parse("".join(linecache.getlines(self.acting.file)))
+        except SyntaxError:  # as for a cell of a notebook with its magic commands
+            return False
+        statements = (node for node in ast.walk(tree) if isinstance(node, (ast.Assert, ast.If)))
+        return any(_is_check(statement, self.acting.number) for statement in statements)
+
+
+def _is_check(statement: ast.Assert | ast.If, line: int) -> bool:
+    if not statement.lineno <= line <= (statement.test.end_lineno or 0):
+        return False
+    if isinstance(statement, ast.Assert) or isinstance(statement.body[-1], ast.Raise):
+        return True
+    names = (getattr(node, "attr", None) or getattr(node, "id", None) for node in ast.walk(statement.test))
+    return not _TESTS_FOR_NAN.isdisjoint(names)
 
 
 def line_of(path: str, codes: Iterable[types.CodeType], step: Any) -> str:
