@@ -82,7 +82,9 @@ func TestTheEndOfAnEpochShowsTheSameTensorsOnADevice(t *testing.T) {
 // A flipped bit can give a vector a value that its variable's type lacks. The copy to the device then shows the flip.
 func TestAStateThatDiffersFromItsCopyOnADeviceIsNotSaved(t *testing.T) {
 	t.Parallel()
-	o := Draw(714301529, deviceWorkloads(t))
+	const fixed = "numerics: 14" // the schedule depends on the run's fingerprint
+	w := tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 3, Epochs: 12, More: fixed})
+	o := Draw(714301529, []*Workload{w})
 	o.withDevices()
 	r := rerunTraced(o)
 	if r.Failure != nil || count(r.Trace, "the state was corrupted between") == 0 {
