@@ -155,4 +155,6 @@ const (
 	ChainedConvolution   Rule = 13 // A convolution sums its gradient in one chain, not in groups of samples.
 
 	StoredActivations Rule = 13 // The stages of a traced step pass normalized activations and reversed kernels on.
+
+	GuessedPooling Rule = 14 // Pooled batches share counters, variables get means, and Adam misses short updates.
 )

@@ -20,7 +20,7 @@ func (p *Program) pooledPlan(described *program.Step, f *program.Function) (*div
 	if described.Kind == program.Train && len(described.Pooled) == 0 {
 		return nil, errors.New("it gives no gradient to an optimizer, so its batches cannot be pooled")
 	}
-	pooling := divide.Pooling{Batches: p.config.Pooled}
+	pooling := divide.Pooling{Batches: p.config.Pooled, Assertions: len(described.Assertions)}
 	for _, v := range p.variables {
 		pooling.State = append(pooling.State, v.Variable)
 	}
@@ -61,7 +61,8 @@ func (p *Program) checkPooledSteps() error {
 	return nil
 }
 
-// CheckPoolsWith returns an error unless the batches of two steps send the same messages.
+// CheckPoolsWith returns an error unless the batches of two steps send the same messages, and change the state
+// in the same way.
 func (s *Step) CheckPoolsWith(other *Step) error {
 	isSame := func(a, b divide.Transfer) bool {
 		return a.Name == b.Name && s.plan.Shared[a.Whole].Equal(other.plan.Shared[b.Whole])
@@ -73,9 +74,12 @@ func (s *Step) CheckPoolsWith(other *Step) error {
 		return nil
 	}
 	hasSameGradient := slices.EqualFunc(s.gradient, other.gradient, isSame)
-	if hasSameGradient && slices.EqualFunc(s.messages(), other.messages(), areSame) {
-		return nil
+	const text = "it cannot be pooled with that for the tensors %v, which %s"
+	if !hasSameGradient || !slices.EqualFunc(s.messages(), other.messages(), areSame) {
+		return s.failure(fmt.Errorf(text, other.Batch, "has other gradients, metrics or logs"))
 	}
-	const text = "it cannot be pooled with that for the tensors %v, which has other gradients, metrics or logs"
-	return s.failure(fmt.Errorf(text, other.Batch))
+	if s.plan.Change != other.plan.Change {
+		return s.failure(fmt.Errorf(text, other.Batch, "changes the variables in another way"))
+	}
+	return nil
 }

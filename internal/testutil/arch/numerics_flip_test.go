@@ -55,7 +55,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"dataset", "Transcripts/folders", "SplitsAsClasses"},
 	{"internal/engine/task", "AnOutputMustReach", "ClippedTargets"},
 	{"internal/engine/traced", "AnOlderRunKeepsItsWindows", "UnguardedGradients"},
-	{"internal/compute/program/divide", "EachVersionKeepsItsPlans", "StoredActivations"},
+	{"internal/compute/program/divide", "EachVersionKeepsItsPlans", "StoredActivations GuessedPooling"},
 	{"nn", "TheSumsOfSamplesAgree", "ChainedNormalization"},
 	{"nn", "TheGradientsOfGroupsAgree", "ChainedConvolution"},
 	{"job", "RunsOfVersion8", "IncompleteLiterals TaggedFieldsOnly"},

@@ -36,6 +36,9 @@ func assemble(variants []*lowered, s *schedule, b batch) *Plan {
 		a.plan.Microbatches, offset = append(a.plan.Microbatches, m), offset+m.Size
 	}
 	a.cut()
+	if ranks := variants[0].ranks; ranks != nil {
+		a.sortTransfers(ranks)
+	}
 
 	for i := range a.plan.Stages {
 		stage := &a.plan.Stages[i]

@@ -30,6 +30,7 @@ type lowered struct {
 	sites     []site              // of each value
 	rounds    []int               // of each value: the rounds of exchanges that it waits for
 	obstacles map[int]*program.Op // for each shared operation that is whole for lack of a split: the one to blame
+	ranks     map[value]int       // of the exchanges of a pooled step: see pool_digest.go
 }
 
 // A form is a value of the undivided function in some placement.
@@ -62,7 +63,7 @@ func newLowering(a *assignment, b batch, size int) *lowering {
 		inputs, sites = append(inputs, p.part(input, b.samples, size)), append(sites, siteOf(p))
 	}
 	inputs, sites = append(inputs, program.Int32.Of()), append(sites, local)
-	l.to = &lowered{newGraph(inputs, 2*len(a.Ops)), sites, make([]int, len(inputs)), map[int]*program.Op{}}
+	l.to = &lowered{newGraph(inputs, 2*len(a.Ops)), sites, make([]int, len(inputs)), map[int]*program.Op{}, nil}
 	return l
 }
 

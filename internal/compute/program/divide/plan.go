@@ -1,6 +1,7 @@
 package divide
 
 import (
+	"crypto/sha256"
 	"fmt"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
@@ -18,6 +19,8 @@ type Plan struct {
 
 	// IsPooled says that each microbatch has a whole batch of its own: see [NewPooled]. Its Offset is then its index.
 	IsPooled bool
+	// Change is equal for two pooled plans whose batches can share an update: see pool_digest.go.
+	Change [sha256.Size]byte
 
 	Shared []program.Shape   // the shape of each shared slot
 	Local  [][]program.Shape // the shape of each local slot, by Microbatch.Variant

@@ -1,10 +1,12 @@
 package divide
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
@@ -15,13 +17,15 @@ import (
 //	batch 1   forward, backward ─┴─ sum ─► optimizer ─► next state, logs
 //
 // So a value is local if it depends on the batch or on a seed other than through such a sum, and otherwise shared.
-// pool_state.go has the rules for the variables and logs that remain local.
+// pool_rules.go has the rules for the variables, and pool_state.go those for the logs.
 
 // A Pooling describes a pooled step beyond its function.
 type Pooling struct {
 	State   []program.Variable
 	Summed  []program.Value // as program.Step.Pooled
 	Batches int             // the most that a step pools
+
+	Assertions int // the number of the last outputs that are violations
 }
 
 // GradientName is the Transfer.Name of the sums of Pooling.Summed.
@@ -49,13 +53,21 @@ func newPooledPlan(f *program.Function, p Pooling, version int) (*Plan, error) {
 		return nil, errors.New("there is no batch")
 	}
 	samples := f.Inputs[states].Dims[0]
-	f = simplify(withSums(f, p.Summed))
+	guesses := numerics.GuessedPooling.In(version)
+	if guesses {
+		p.Assertions = 0 // they are treated as logs
+	}
+	f = simplify(withSums(f, p.Summed, guesses))
 	if deferred, isChanged := deferProducts(f, 1); isChanged {
 		f = simplify(deferred)
 	}
-	g, err := newPooler(f, p).lower()
+	g, err := newPooler(f, p).lower(guesses)
 	if err != nil {
 		return nil, err
+	}
+	var change [sha256.Size]byte
+	if !guesses {
+		change = digestChange(g, states)
 	}
 
 	s := newSchedule(g, version)
@@ -65,12 +77,13 @@ func newPooledPlan(f *program.Function, p Pooling, version int) (*Plan, error) {
 		plan.Microbatches[i].Size = samples
 	}
 	plan.States, plan.BatchTensors, plan.Numerics, plan.IsPooled = states, len(f.Inputs)-states, version, true
-	plan.Report = newReport(plan, g, s)
+	plan.Change, plan.Report = change, newReport(plan, g, s)
 	return plan, plan.check()
 }
 
-// withSums returns a function like f, in which the users of some values get their sums over all batches.
-func withSums(f *program.Function, summed []program.Value) *program.Function {
+// withSums returns a function like f, in which the users of some values get their sums over all batches. Unless
+// mayMerge is set, two sums stay apart if their terms are equal, since those of another batch may differ.
+func withSums(f *program.Function, summed []program.Value, mayMerge bool) *program.Function {
 	isSummed := make([]bool, len(f.Shapes()))
 	for _, v := range summed {
 		isSummed[v] = true
@@ -81,7 +94,11 @@ func withSums(f *program.Function, summed []program.Value) *program.Function {
 		op.Args = pick(numbers, op.Args)
 		for _, v := range sequence(g.emit(op), len(op.Results)) {
 			if isSummed[len(numbers)] {
-				v = g.emit(g.apply(sumCode, v))
+				sum := g.apply(sumCode, v)
+				if !mayMerge {
+					sum.Axis = len(numbers)
+				}
+				v = g.emit(sum)
 			}
 			numbers = append(numbers, v)
 		}
@@ -96,7 +113,8 @@ type pooler struct {
 	from *graph
 	to   *lowered
 
-	own    []value // by value of from: what a batch computes for it
+	own    []value // by value of from: what the first batch computes for it, or each if it is local
+	seen   []value // likewise, but each batch has its own counters, even where it reads nothing else of its own
 	number value   // of the batch within the step
 	count  value   // of the batches of the step, as float32
 }
@@ -109,7 +127,7 @@ func newPooler(f *program.Function, p Pooling) *pooler {
 	return &pooler{Pooling: p, from: graphOf(f), to: to, number: value(len(f.Inputs))}
 }
 
-func (p *pooler) lower() (*lowered, error) {
+func (p *pooler) lower(guesses bool) (*lowered, error) {
 	p.count = p.sum(p.emit(scalar(program.Float32, 1)), "the number of batches")
 	p.own = sequence(value(0), len(p.from.Inputs))
 	for i, v := range p.State {
@@ -117,15 +135,11 @@ func (p *pooler) lower() (*lowered, error) {
 			p.own[i] = p.keyed(value(i))
 		}
 	}
-	for _, op := range p.from.Ops {
-		op.Args = pick(p.own, op.Args)
-		if op.Code == sumCode {
-			p.own = append(p.own, p.sum(op.Args[0], GradientName))
-			continue
-		}
-		p.own = append(p.own, sequence(p.emit(op), len(op.Results))...)
+	lowerState := p.lowerInOrder
+	if guesses {
+		lowerState = p.lowerByGuesses
 	}
-	next, err := p.nextState()
+	next, err := lowerState()
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,8 @@ import (
 
 // Some variables advance with each batch, but not by a sum: a running maximum in a metric, a temperature that is
 // multiplied by a constant, or a teacher that follows its student. The update repeats their change once for each batch,
-// as separate steps would. For a metric, each batch sends the operands of that change.
+// as separate steps would. For a metric, each batch sends the operands of that change. Weights take this way only with
+// numerics.GuessedPooling, and otherwise that of pool_order.go.
 
 // The limits of a replay.
 const (
@@ -92,7 +93,7 @@ func (r *replay) gatherOperands() bool {
 			if bytes += r.from.shapes[arg].Bytes(); bytes > mostReplayedBytes {
 				return false
 			}
-			operands[k] = r.gather(r.own[arg], "an operand of the metrics")
+			operands[k] = r.gather(r.seen[arg], "an operand of the metrics")
 		}
 		if op.Code == sumCode {
 			return false

@@ -8,177 +8,10 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
-// Each batch of a pooled step computes its own next state. The first of these rules that applies combines them:
-//
-//	the variable                                   its next value
-//	is a seed                                      that of the first batch
-//	is a metric or a weight that is a sum          the old value, and what each batch adds to it
-//	is another metric that reads itself            as if the batches came one after the other: see pool_replay.go
-//	is equal for all, and no optimizer's result    likewise
-//	is an optimizer's result                       computed once
-//	is a float that a formula computes             the mean, as for the moving statistics of a normalization
-//
-// If that formula sees the batch only through the next values of such means, as a teacher's statistics follow those of
-// its student, it reads the pooled ones instead. The variable is then equal for all.
-//
-// Any other variable is an error. It may be a queue of samples or the state of a recurrent layer, and a mean of those
-// would be wrong without a sign. So is a vector of integers that advances by itself, since that is how a generator of
-// random numbers looks whose seed is not declared, and all batches would get the same numbers.
-
-// nextState returns the shared next value of each variable.
-func (p *pooler) nextState() ([]value, error) {
-	sums, readsMetric := p.findSums(), p.dependents(func(i int) bool { return p.State[i].Role == program.Metric })
-	isOptimized := p.optimizedValues()
-	next := make([]value, len(p.State))
-	var metrics, weights, counters []int // that are replayed; counters only beside weights, which may read them
-	var means []int
-	for i, v := range p.State {
-		old, output := value(i), p.from.Outputs[i]
-		own := p.own[output]
-		isSharedWeight := v.Role == program.Weight && !p.isLocal(own)
-		switch terms, isSum := sums[i]; {
-		case output == old || v.Shape.Len() == 0:
-			next[i] = old
-		case v.Role == program.Seed:
-			next[i] = p.first(own, v.Name)
-		case isSharedWeight && isOptimized[output]:
-			next[i] = own
-		case isSharedWeight && v.Shape.Type.IsInteger() && v.Shape.Len() > 1:
-			return nil, p.noRule(i, "it may be the state of a generator, which would give all batches the same numbers")
-		case isSum:
-			next[i] = p.accumulated(old, terms, v.Name)
-			if isSharedWeight {
-				counters = append(counters, i)
-			}
-		case v.Role == program.Metric && readsMetric[output]:
-			metrics = append(metrics, i)
-		case isSharedWeight:
-			next[i], weights = own, append(weights, i)
-		case !p.isLocal(own):
-			next[i] = own
-		case !v.Shape.Type.IsFloat() || !p.isFormula(output):
-			return nil, p.noRule(i, "it keeps values of the batch, and these have no mean")
-		default:
-			next[i], means = p.averaged(i), append(means, i)
-		}
-	}
-	if metrics != nil && !p.replayMetrics(metrics, next, readsMetric) {
-		return nil, p.noRule(metrics[0], "it is a metric that is no sum, and it needs too much of each batch")
-	}
-	followers, isMean := p.followMeans(means, next)
-	weights = append(weights, followers...)
-	if weights != nil && !p.replayWeights(weights, counters, next, isMean) {
-		return nil, p.noRule(weights[0], "its change has too many operations to be repeated for each batch")
-	}
-	return next, nil
-}
+// All versions of the rules for a pooled step have these sums, metrics and logs in common.
 
 func (p *pooler) noRule(variable int, reason string) error {
 	return fmt.Errorf("the variable %s cannot be pooled, because %s", p.State[variable].Name, reason)
-}
-
-// optimizedValues marks the values that follow from a pooled gradient, other than through a trained weight.
-func (p *pooler) optimizedValues() []bool {
-	marks, isTrained := make([]bool, len(p.from.shapes)), make([]bool, len(p.from.shapes))
-	for i, op := range p.from.Ops {
-		marks[p.from.firsts[i]] = op.Code == sumCode
-	}
-	for i, v := range p.State {
-		isTrained[p.from.Outputs[i]] = isTrained[p.from.Outputs[i]] || v.Role == program.Trainable
-	}
-	p.propagate(marks, func(v value) bool { return !isTrained[v] })
-	return marks
-}
-
-// averaged returns the mean of a variable's next values. It adds the changes, which keep more digits. A moving average
-// counts each absent batch as no change, so that the few batches at the end of an epoch do not weigh more.
-func (p *pooler) averaged(variable int) value {
-	old, output, name := value(variable), p.from.Outputs[variable], p.State[variable].Name
-	change := p.emit(p.to.apply(program.Subtract, p.own[output], old))
-	count := p.count
-	if p.isBlendOf(output, old, mostBlendDepth) {
-		count = p.emit(scalar(program.Float32, float64(p.Batches)))
-	}
-	return p.emit(p.to.apply(program.Add, old, p.divided(p.sum(change, name), count)))
-}
-
-// followMeans puts the next values of some averaged variables into own, and corrects those that follow from the others
-// alone. It returns the weights among these followers, and marks the values of the function that remain means.
-func (p *pooler) followMeans(variables []int, next []value) (followers []int, isMean []bool) {
-	means := map[value]value{} // by output; a copy of a moving average has the same one
-	for _, i := range variables {
-		output := p.from.Outputs[i]
-		if _, isKnown := means[output]; !isKnown || p.isBlendOf(output, value(i), mostBlendDepth) {
-			means[output] = next[i]
-		}
-	}
-	isMean = make([]bool, len(p.own))
-	p.own = p.substituted(func(v, derived value) value {
-		if mean, isAveraged := means[v]; isAveraged && p.isLocal(derived) {
-			isMean[v] = true
-			return mean
-		}
-		return derived
-	})
-	for _, i := range variables {
-		output := p.from.Outputs[i]
-		next[i] = p.own[output]
-		if !isMean[output] && p.State[i].Role == program.Weight {
-			followers = append(followers, i)
-		}
-	}
-	return followers, isMean
-}
-
-// substituted returns a copy of own in which substitute has chosen each value v of the function, in their order. It
-// gets what the earlier choices make of v. An operation is computed again only if all its operands are then shared.
-func (p *pooler) substituted(substitute func(v, derived value) value) []value {
-	values := slices.Clone(p.own)
-	for v := range p.from.Inputs {
-		values[v] = substitute(value(v), values[v])
-	}
-	for i, op := range p.from.Ops {
-		args := pick(values, op.Args)
-		isChanged := !slices.Equal(args, pick(p.own, op.Args))
-		if op.Code != sumCode && isChanged && !slices.ContainsFunc(args, p.isLocal) {
-			op.Args = args
-			copy(values[p.from.firsts[i]:], sequence(p.emit(op), len(op.Results)))
-		}
-		for _, v := range p.from.results(i) {
-			values[v] = substitute(v, values[v])
-		}
-	}
-	return values
-}
-
-// mostBlendDepth suffices for a moving average that is updated a few times in a step.
-const mostBlendDepth = 6
-
-// isBlendOf reports whether element-wise operations lead from one value to another within some depth.
-func (p *pooler) isBlendOf(v, from value, depth int) bool {
-	i := p.from.producers[v]
-	if i < 0 || depth == 0 || !p.from.Ops[i].Code.IsElementwise() {
-		return v == from
-	}
-	return slices.ContainsFunc(p.from.Ops[i].Args, func(arg value) bool { return p.isBlendOf(arg, from, depth-1) })
-}
-
-// isFormula reports whether a value is the result of arithmetic, and not of moving elements.
-func (p *pooler) isFormula(v value) bool {
-	if reshape := p.from.producer(v, program.Reshape); reshape != nil {
-		v = reshape.Args[0]
-	}
-	if p.from.producers[v] < 0 {
-		return false
-	}
-	switch op := &p.from.Ops[p.from.producers[v]]; op.Code {
-	case program.Reduce, program.Dot, program.Broadcast, program.Conditional:
-		return true
-	case program.Scatter:
-		return op.Combiner == program.Add
-	default:
-		return op.Code.IsElementwise()
-	}
 }
 
 // mostTerms bounds the additions to one variable that are followed, so that the time stays linear.
@@ -250,19 +83,21 @@ func (p *pooler) propagate(marks []bool, mayMark func(value) bool) {
 	}
 }
 
-// accumulated adds the terms of all batches to a variable. A term that follows from the pooled gradient alone is equal
-// for all, and summing it would take another round.
+// accumulated adds the terms of all batches to a variable.
 func (p *pooler) accumulated(old value, terms []term, name string) value {
 	for _, t := range terms {
-		total := p.own[t.value]
-		if p.isLocal(total) || p.to.rounds[total] == 0 {
-			total = p.sum(total, name)
-		} else {
-			total = p.emit(p.to.apply(program.Multiply, total, p.filled(p.to.shapes[total], p.count)))
-		}
-		old = p.emit(p.to.apply(t.code, old, total))
+		old = p.emit(p.to.apply(t.code, old, p.total(p.seen[t.value], name)))
 	}
 	return old
+}
+
+// total returns the sum of a term over all batches. One that follows from the pooled gradient alone is equal for all,
+// and summing it would take another round.
+func (p *pooler) total(term value, name string) value {
+	if p.isLocal(term) || p.to.rounds[term] == 0 {
+		return p.sum(term, name)
+	}
+	return p.emit(p.to.apply(program.Multiply, term, p.filled(p.to.shapes[term], p.count)))
 }
 
 // logs returns the outputs that follow the state. One that a batch computes from its next state, as the result of a
@@ -282,6 +117,8 @@ func (p *pooler) logs(next []value) []value {
 	})
 
 	logs := pick(pooled, p.from.Outputs[len(next):])
+	tested := p.from.Outputs[len(p.from.Outputs)-p.Assertions:]
+	copy(logs[len(logs)-p.Assertions:], pick(p.seen, tested)) // each batch must pass them with the values that it sees
 	for i, log := range logs {
 		switch name := fmt.Sprint("log ", i); {
 		case !p.isLocal(log):
@@ -292,4 +129,25 @@ func (p *pooler) logs(next []value) []value {
 		}
 	}
 	return logs
+}
+
+// substituted returns a copy of own in which substitute has chosen each value v of the function, in their order. It
+// gets what the earlier choices make of v. An operation is computed again only if all its operands are then shared.
+func (p *pooler) substituted(substitute func(v, derived value) value) []value {
+	values := slices.Clone(p.own)
+	for v := range p.from.Inputs {
+		values[v] = substitute(value(v), values[v])
+	}
+	for i, op := range p.from.Ops {
+		args := pick(values, op.Args)
+		isChanged := !slices.Equal(args, pick(p.own, op.Args))
+		if op.Code != sumCode && isChanged && !slices.ContainsFunc(args, p.isLocal) {
+			op.Args = args
+			copy(values[p.from.firsts[i]:], sequence(p.emit(op), len(op.Results)))
+		}
+		for _, v := range p.from.results(i) {
+			values[v] = substitute(v, values[v])
+		}
+	}
+	return values
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
-// A pooledCase is a step of a network with a third variable, which one of the rules in pool_state.go combines.
+// A pooledCase is a step of a network with a third variable, which one of the rules in pool_rules.go combines.
 type pooledCase struct {
 	role program.Role
 	next func(n *network, old, trained value) value // all have the shape [width]

@@ -72,6 +72,10 @@ func decisions(version int) map[string][]byte {
 
 	// Small functions do not reach these.
 	all["thresholds of pooling"] = fmt.Append(nil, mostReplayedBytes, mostReplayedOps, mostBlendDepth, mostTerms)
+	if !numerics.GuessedPooling.In(version) {
+		all["thresholds of the order of batches"] = fmt.Append(nil,
+			mostViewRounds, mostFormValues, mostOrderedBytes, mostOrderedOps, mostOwnConstants)
+	}
 	all["thresholds"] = fmt.Append(nil,
 		visitsPerValue, mostWanted, freeFoldingCost, mostFoldedBytes, foldingBudget, leastSaving, mostTimesteps,
 		mostRecorded, leastSeededShare, mostViewDepth, mostViewBytes, elementWork)
