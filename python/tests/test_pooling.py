@@ -98,8 +98,10 @@ def test_each_batch_has_its_own_normalization_and_loss_and_the_same_weight(loss:
             peer.train_on_batch(*batch)
             results.append(peer.get_weights())
         factor = 1 + (MACHINES - 1) * (update + 1) / 250
+        count = len(pooled)  # a traced average decays for each batch, and one of layers in proportion to the batches
+        share = 1 if loss == "mse" else (1 - 0.9**count) / (1 - 0.9**MACHINES) * MACHINES / count
         for weight, old, *new in zip(peer.weights, before, *results):
-            weight.assign(old + sum(value - old for value in new) * (factor if weight.trainable else 1) / MACHINES)
+            weight.assign(old + sum(value - old for value in new) * (factor if weight.trainable else share) / MACHINES)
     assert_moved_alike(model, peer, start)
     assert flat([model.optimizer.iterations]) == len(batches(x, y))
 
@@ -302,7 +304,7 @@ def test_variables_that_follow_moving_statistics_count_batches() -> None:
     mean = average = np.zeros(3)
     for pooled in np.split(x, [MACHINES * BATCH]):
         count = len(pooled) // BATCH
-        mean = mean + (1 - 0.5**MACHINES) * count / MACHINES * (pooled.mean(axis=0) - mean)
+        mean = mean + (1 - 0.5**count) * (pooled.mean(axis=0) - mean)
         average = mean + (average - mean) * 0.9**count
     got = flat([follower.normalization.moving_mean, follower.copy, follower.average])
     np.testing.assert_allclose(got, np.concatenate([mean, mean, average]), atol=1e-6)
@@ -317,6 +319,51 @@ class Queue(layers.Layer):  # type: ignore[misc]
         return x
 
 
+def test_a_queue_gets_the_batches_in_their_order() -> None:
+    model = stack((3,), queue := Queue(), layers.Dense(1))
+    x, y = samples((MACHINES + 2) * BATCH)
+    fit(model, x, y, BATCH, shuffle=False, **FAST_LINK)
+    np.testing.assert_array_equal(flat([queue.recent]), np.concatenate([x[-BATCH:], x[-2 * BATCH : -BATCH]]).ravel())
+
+
+def test_each_batch_sees_its_own_iterations() -> None:
+    class Periodic(keras.Sequential):  # type: ignore[misc]
+        def compute_loss(self, x: Any = None, y: Any = None, y_pred: Any = None, *_: Any, **__: Any) -> Any:
+            return ops.where(self.optimizer.iterations % MACHINES == 1, -ops.mean(y_pred), 0.0)
+
+    model = Periodic([keras.Input((1,)), layers.Dense(1, use_bias=False, kernel_initializer="zeros")])
+    model.compile(optimizers.SGD(1.0), "mse")
+    ones = np.ones((MACHINES * BATCH, 1), "float32")
+    fit(model, ones, ones, BATCH, **FAST_LINK)
+    np.testing.assert_allclose(flat(model.weights), [(1 + (MACHINES - 1) / 250) / MACHINES], rtol=1e-5)
+
+
+@pytest.mark.parametrize("is_traced", [False, True])
+def test_short_updates_do_not_outrun_the_correction_of_adam(is_traced: bool) -> None:
+    """Each batch has the gradient -1. The reference is Keras' Adam, which counts the updates."""
+    rate, layer = 0.01, layers.Dense(1, use_bias=False, kernel_initializer="zeros")
+    loss = (lambda truth, guess: truth - guess) if is_traced else "mae"
+    model = stack((1,), layer, optimizer=optimizers.Adam(rate), loss=loss)
+    ones = np.ones(((MACHINES + 1) * BATCH, 1), "float32")
+    fit(model, ones, ones, BATCH, epochs=4, **FAST_LINK)
+    peer, weight, done = optimizers.Adam(beta_2=0.999**MACHINES), keras.Variable([0.0]), 0
+    for count in [MACHINES, 1] * 4:
+        peer.learning_rate = rate * (1 + (math.sqrt(MACHINES) - 1) * (done // MACHINES + 1) / 50)
+        peer.apply([ops.full((1,), -count / MACHINES)], [weight])
+        done += count
+    np.testing.assert_allclose(flat(model.weights), flat([weight]), rtol=0.015)
+
+
+class Carried(layers.Layer):  # type: ignore[misc]
+    def build(self, shape: Any) -> None:
+        self.recent = self.add_weight((shape[-1], shape[-1]), "ones", trainable=False, name="recent")
+
+    def call(self, x: Any) -> Any:
+        x = ops.tanh(x @ self.recent)
+        self.recent.assign(ops.stop_gradient(ops.transpose(x) @ x))
+        return x
+
+
 def stateful() -> Any:
     model = keras.Sequential([keras.Input((3,), BATCH), layers.Reshape((3, 1)), layers.SimpleRNN(1, stateful=True)])
     model.compile("adam", "mse")
@@ -324,7 +371,7 @@ def stateful() -> Any:
 
 
 REFUSED: dict[str, Callable[[], Any]] = {
-    "queue.*/recent cannot be pooled, because it keeps values of the batch": lambda: network("sgd", "mse", Queue()),
+    "carried.*/recent cannot be pooled, because each batch needs": lambda: stack((3,), Carried(), layers.Dense(1)),
     "SimpleRNN.*its state passes from batch to batch": stateful,
     "gradient_accumulation_steps": lambda: network(optimizers.SGD(gradient_accumulation_steps=2), "mse"),
 }

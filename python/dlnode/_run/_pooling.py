@@ -1,7 +1,7 @@
 """What `machines=` changes in a program: each update pools the gradients of several of its batches, as DDP does.
 
 Fewer updates then see the same samples. So the learning rate rises, and all that decays with each update decays faster.
-All front ends follow these rules.
+All front ends follow these rules for their optimizers. The nodes have those for the other variables of a traced step.
 """
 
 import math
@@ -22,6 +22,7 @@ _LEAST_BETA_2 = 0.95
 @dataclass(frozen=True)
 class Pooling:
     batches: int  # of a full update
+    is_guessing: bool = False  # whether it serves a stored run of numerics 14, whose nodes keep no average's pace
 
     def rate_factor(self, is_sgd: bool) -> float:
         """The mean gradient has less noise, by which an adaptive optimizer already takes larger steps."""
@@ -42,6 +43,11 @@ class Pooling:
         """Return the decay of Adam's second moment, which would otherwise remember the first large gradients longer."""
         return maximum(self.momentum(beta), minimum(beta, _LEAST_BETA_2))
 
+    @staticmethod
+    def moment_share(beta: Any, steps: Any) -> Any:
+        """Return the share of its corrected value that a moment has reached, if it has begun at 0."""
+        return 1 - beta**steps
+
     def describe(self, plan: Json, are_sgd: Iterable[bool]) -> str:
         """Say what a plan changes in a program with some optimizers."""
         size, sync = plan["batch"]["global"], plan.get("sync", {})
@@ -53,14 +59,12 @@ class Pooling:
                 f"rounded to {bits} bits, averaged, and applied with a momentum that replaces Adam's beta_1"
             )
         factors = dict.fromkeys(
-            f"{self.rate_factor(is_sgd):.3g} times the program's "
-            f"once its optimizer has made {self.warmup(is_sgd)} updates"
-            for is_sgd in are_sgd
+            f"{self.rate_factor(is_sgd):.3g} times the program's once its optimizer has made {self.warmup(is_sgd)} updates" for is_sgd in are_sgd
         )
         sentences = [
             f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
             f"The learning rate is {' or '.join(factors)}",
-            "Schedules, weight decay, batch normalization and, with Adam, the second moment keep their pace in samples",
+            "Schedules, weight decay, moving averages and, with Adam, the second moment keep their pace in samples",
         ]
         if steps:
             sentences.append(f"Gradients are rounded to {bits} bits to suit link= (1Gbit if you give none)")

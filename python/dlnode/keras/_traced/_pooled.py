@@ -3,11 +3,13 @@
     gradient ─► marked sum over the batches ─► ÷ batches ─► the user's optimizer, with its clipping
 
 An optimizer's counter still counts batches, so its schedule keeps its length. Only within an update does `iterations`
-count updates, by which Adam corrects its moments. The nodes have the rules for all other variables.
+count updates. Adam's moments are rescaled for that, so between two updates they suit the optimizer's own settings and
+its counter. The nodes have the rules for all other variables.
 """
 
 import contextlib
 from collections.abc import Callable, Iterator
+from numbers import Real
 from typing import Any
 
 import keras
@@ -33,7 +35,7 @@ def pooled(backend: Backend, model: Any, pooling: Pooling) -> Iterator[Logs]:
         for layer in all_layers(model):
             cause = f"{describe(layer)}: its state passes from batch to batch, so they cannot be pooled"
             require(not getattr(layer, "stateful", False), f"{cause}. {_REMEDY}")
-            if isinstance(layer, keras.layers.BatchNormalization):
+            if pooling.is_guessing and isinstance(layer, keras.layers.BatchNormalization):
                 stack.enter_context(_changed(layer, momentum=pooling.momentum(layer.momentum)))
         stack.enter_context(_private.intercepted_in_subclasses(base, "apply", updates.apply))
         stack.enter_context(_private.intercepted_in_subclasses(base, "stateless_apply", updates.stateless_apply))
@@ -53,6 +55,28 @@ def _changed(thing: Any, **values: Any) -> Iterator[None]:
         vars(thing).update(saved)
 
 
+def _moments(optimizer: Any, changed: dict[str, float]) -> list[tuple[list[Any], float, float]]:
+    """Return the moments that an optimizer corrects by its counter, with their own decay and that of an update."""
+    kinds = keras.optimizers
+    moments = []
+    for setting, names, owners in (
+        ("beta_1", ("_momentum",), kinds.Adam | kinds.Lamb | kinds.Adamax),
+        ("beta_2", ("_velocity", "_velocity_hat"), kinds.Adam | kinds.Lamb | kinds.Nadam),
+    ):
+        if isinstance(optimizer, owners) and isinstance(own := getattr(optimizer, setting), Real):
+            variables = [variable for variable in optimizer.variables if variable.name.endswith(names)]
+            moments.append((variables, float(own), changed.get(setting, float(own))))
+    return moments
+
+
+def _rescale(moments: list[Any], old: tuple[float, Any], new: tuple[float, Any]) -> None:
+    """Keep the corrected values of some moments while their decay and their number of steps change."""
+    old_share, new_share = (Pooling.moment_share(beta, ops.cast(steps, "float32")) for beta, steps in (old, new))
+    ratio = new_share / ops.where(old_share > 0, old_share, 1.0)
+    for moment in moments:
+        moment.assign(moment * ops.cast(ratio, moment.dtype))
+
+
 class _Updates:
     """Stands before all optimizers during one trace of a step."""
 
@@ -69,9 +93,7 @@ class _Updates:
         with self._pooling(grads) as means, self._adapted(optimizer):
             return original(optimizer, means, trainable_variables)
 
-    def stateless_apply(
-        self, original: Any, optimizer: Any, optimizer_variables: Any, grads: Any, *rest: Any, **named: Any
-    ) -> Any:
+    def stateless_apply(self, original: Any, optimizer: Any, optimizer_variables: Any, grads: Any, *rest: Any, **named: Any) -> Any:
         with self._pooling(grads) as means:
             return original(optimizer, optimizer_variables, means, *rest, **named)
 
@@ -105,13 +127,20 @@ class _Updates:
         counter, pooling = _private.own_counter(optimizer), self.pooling
         before = ops.add(counter, 0)
         average = self._average_settings(optimizer) if optimizer.use_ema else {}
+        changed = settings(pooling, optimizer)
+        moments = [] if pooling.is_guessing else _moments(optimizer, changed)
+        updates = ops.floor_divide(before, pooling.batches)
+        for variables, own, pooled in moments:
+            _rescale(variables, (own, before), (pooled, updates))
         self.running.append(optimizer)
         try:
-            with _changed(optimizer, **settings(pooling, optimizer), **average):
+            with _changed(optimizer, **changed, **average):
                 yield
         finally:
             self.running.pop()
         counter.assign(before + ops.subtract(counter, before) * ops.cast(self.batches, counter.dtype))
+        for variables, own, pooled in moments:
+            _rescale(variables, (pooled, updates + 1), (own, counter))
 
     def _average_settings(self, optimizer: Any) -> dict[str, Any]:
         """Return the attributes with which the moving average of the weights keeps its pace in batches."""
