@@ -18,6 +18,9 @@ class Variables:
         self.all: dict[tuple[Any, ...], Variable] = {}
         self.written: set[Variable] = set()
         self.unnamed: list[torch.Tensor] = []  # to which no path from the step leads, as in a library's cache
+        self.is_pooled = False  # whether the call has machines=
+        self.counters: set[Any] = set()  # the keys of the Python numbers that optimizers change in their steps
+        self._optimized: tuple[Snapshot | None, set[int]] = None, set()  # the ids of the optimizers' parameters there
         self._kernels: set[tuple[int, ...]] = set()  # the shapes of the weights of convolutions
 
     def learn_kernels(self, snapshot: Snapshot) -> None:
@@ -38,9 +41,18 @@ class Variables:
             role = "optimizer" if path in snapshot.optimizer_paths else "weight"
             self.all[path, dtype, shape] = Variable(path, role, dtype, shape, self.stored_order(tensor), value)
         variable = self.all[path, dtype, shape]
-        if variable.role == "weight" and tensor.requires_grad and tensor.is_leaf:
+        if variable.role == "weight" and self._is_trained(tensor, snapshot):
             variable.role = "trainable"
         return variable
+
+    def _is_trained(self, tensor: torch.Tensor, snapshot: Snapshot) -> bool:
+        """With `machines=`, a trained tensor changes once in an update. That is right only if an optimizer has it."""
+        if not (tensor.requires_grad and tensor.is_leaf):
+            return False
+        if self.is_pooled and self._optimized[0] is not snapshot:
+            groups = (group for optimizer in snapshot.all(torch.optim.Optimizer) for group in optimizer.param_groups)
+            self._optimized = snapshot, {id(parameter) for group in groups for parameter in group["params"]}
+        return not self.is_pooled or id(tensor) in self._optimized[1]
 
     def add_unnamed(self, tensor: torch.Tensor) -> str:
         """Return the path of a tensor to which there has been none."""
