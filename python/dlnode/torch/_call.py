@@ -158,7 +158,9 @@ class Call:
         is_last = False
         while not is_last and len(pending) < lead and not (pending and nodes.is_full) and updates.peek(1):
             update = updates.pop()
-            if not is_in_step:
+            if update.is_cut:
+                is_last = True
+            elif not is_in_step:
                 following = updates.peek(1)
                 is_last = not demand.covers(following[0]) if following else not updates.error
             self._require_no_changes(update)

@@ -13,6 +13,7 @@ from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._branches import Branches
 from dlnode.torch._trace._code import line_of
 from dlnode.torch._trace._generators import Seeds
+from dlnode.torch._trace._rows import Rows
 from dlnode.torch._trace._steps import Step, Variable
 from dlnode.torch._trace._tracer import Position, Taken, Tracer
 
@@ -25,6 +26,7 @@ class Update:
     first: int  # the number of its first batch within the call
     dropped: frozenset[Variable] = frozenset()  # that its steps write, and that the nodes need not keep
     lacking: frozenset[Variable] = frozenset()  # those, and earlier ones that no step has replaced since
+    is_cut: bool = False  # whether it has ended early within its call, which it can only as the last of an epoch
 
     @property
     def steps(self) -> list[Step]:
@@ -54,6 +56,7 @@ class Updates:
     def __init__(self, tracer: Tracer, source: Source, is_training: bool, lost: Iterable[str]) -> None:
         self.tracer, self.source, self.is_training = tracer, source, is_training
         self.branches, self.seeds = Branches(tracer), Seeds()
+        self._taker = self._new_taker()
         self.error: Exception | None = None
         self.count = 0  # of the batches that were taken
         self.samples, self.seconds = 0, 0.0  # in these, and the time for them without that of the traces
@@ -85,10 +88,15 @@ class Updates:
     def rewind(self, position: Position, count: int, lacking: frozenset[Variable]) -> None:
         """Take all batches again from the first one whose result the loop has not got."""
         self.tracer.rewind(position)
+        self._taker = self._new_taker()
         self.source.rewind()
         self.error, self.count, self._lacking = None, count, lacking
         self._ready.clear()
         self._complete = self._with_dropped(self._grouped())
+
+    def _new_taker(self) -> Tracer | Rows:
+        pooling = self.tracer.subject.pooling
+        return Rows(self.tracer, pooling.batches) if pooling else self.tracer
 
     def _with_dropped(self, updates: Iterator[Update]) -> Iterator[Update]:
         """Only the next update shows which of the gradients and activations that one leaves will be read."""
@@ -129,10 +137,9 @@ class Updates:
         batches: list[Taken] = []
         try:
             for taken in self._taken():
-                if batches and taken.trace.writes.keys() != batches[0].trace.writes.keys():
-                    cause = "machines= needs a step that changes the same tensors for each batch"
-                    line = line_of("", [], self.tracer.subject.step)
-                    raise TranslationError(f"{line}: {cause}. Remove the accumulation, or machines=")
+                if batches and not taken.row:
+                    yield Update(batches, self.count - len(batches), is_cut=True)
+                    batches = []
                 batches.append(taken)
                 self.count += 1
                 if not pooling or len(batches) == pooling.batches:
@@ -140,7 +147,7 @@ class Updates:
                     batches = []
         except Exception as error:
             self.error = error
-            return  # only the end of a call may cut an update short
+            return  # an error leaves no short update
         if batches:
             yield Update(batches, self.count - len(batches))
 
@@ -162,7 +169,7 @@ class Updates:
 
     def _take(self, batch: Batch) -> Taken:
         tracer = self.tracer
-        taken = tracer.take(batch, self.branches.outcomes_for(self.count, self.source.upcoming))
+        taken = self._taker.take(batch, self.branches.outcomes_for(self.count, self.source.upcoming))
         remedy = "Write x = x - mean in place of x -= mean"
         is_kept = tracer.changes_batches and isinstance(self.source.given, (list, tuple))
         require(not is_kept, f"the step changes a tensor of its batch in place, which the list keeps. {remedy}")

@@ -234,15 +234,15 @@ def test_with_machines_adam_forgets_as_much_for_each_sample(beta_2: float, poole
 
     def step(batch: Any) -> None:
         optimizer.zero_grad()
-        nn.functional.cross_entropy(model(batch[0]), batch[1]).backward()
+        (nn.functional.cross_entropy(model(batch[0]), batch[1]) * batch[2]).backward()
         optimizer.step()
         if scheduler:
             scheduler.step()
 
     with Cluster(machines=3, link="100Gbit") as cluster:
-        list(cluster.train(step, data))
-    squares = optimizer.state[model.weight]["exp_avg_sq"]
-    torch.testing.assert_close(squares / (1 - pooled), gradient**2, rtol=1e-3, atol=1e-8)
+        list(cluster.train(step, [(*batch, weight) for weight in (1.0, 0.0) for batch in data]))
+    corrected = optimizer.state[model.weight]["exp_avg_sq"] / (1 - beta_2**2)  # the second update has no gradient
+    torch.testing.assert_close(corrected, gradient**2 * pooled / (1 + pooled), rtol=1e-3, atol=1e-8)
     assert optimizer.param_groups[0]["betas"][1] == beta_2
 
 

@@ -12,12 +12,13 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
       _scalers                  the kernels of GradScaler
       _selections               stands for x[mask], whose length changes, until it is summed
       _generators               follows the generators of random numbers, and gives each batch its keys
-      _optimizers               marks the gradients, and applies the rules of machines=
+      _optimizers               marks the gradients; _pooled_steps and _decay have its rules for machines=
       _code                     the user's lines, and what their Python code does outside of any object
     _batches, _variables      a batch as the step gets it; the tensors that the step reads and writes
     _reach, _watch            the Python state that a step can reach; whether that has changed
     _steps                    a trace, and its program
     _check, _plain            compare that program with the recording, and that with a plain call of the step
+    _rows, _changes           decide which batches share an update of machines=
     _audit                    traces the step again, to find the changes that the watch has missed
 
 Keras with PyTorch's backend uses _recorder and _functions too.

@@ -75,7 +75,8 @@ class Recording:
         self.graph = self.recorder.graph
         self.generators = Generators(self.graph, self.recorder.key, self.before.all(torch.Generator))
         self.recorder.generators, self.observer = self.generators, Observer(self.generators.see)
-        self.optimizers = Optimizers(self.recorder, self.before.all(torch.optim.Optimizer), subject.pooling)
+        optimizers = self.before.all(torch.optim.Optimizer)
+        self.optimizers = Optimizers(self.recorder, optimizers, subject.pooling, self.variables.counters)
         self.conditions, self.formulas = Conditions(self.recorder, outcomes or {}), Formulas(self._stand_in)
         self.phases: list[Phase] = []
         self.obstacle = ""  # something that the step has done in Python, and that the nodes would not repeat
@@ -120,7 +121,7 @@ class Recording:
         parameters = [x for x in parameters if not torch.nn.parameter.is_lazy(x)]
         given = {id(leaf): self._input(leaf) for leaf in self.batch.leaves}
         argument, generators = map_leaves(lambda x: self._argument(x, given), self.batch.nest), _global_generators()
-        functions = _functions.Functions(self.recorder, self._momentum)
+        functions = _functions.Functions(self.recorder)
         self._begin_phase()
         with contextlib.ExitStack() as stack:
             stack.enter_context(self.optimizers.watching(parameters))
@@ -174,10 +175,6 @@ class Recording:
 
     def line_of(self, path: str) -> str:
         return line_of(path, self.observer.codes, self.subject.step)
-
-    def _momentum(self, momentum: Any) -> Any:
-        pooling = self.subject.pooling
-        return 1 - pooling.momentum(1 - momentum) if pooling else momentum
 
     # The inputs
 
@@ -420,9 +417,7 @@ class Recording:
         require(type(leaf) is not Selection, f"{self.line_of('')}: {DYNAMIC_SHAPE}")
         return leaf.item() if isinstance(leaf, Number) and self.recorder.is_constant(leaf) else leaf
 
-    def _guard(
-        self, read: Read, condition: str | None, phase: Phase, derivable: set[Value], changing: list[Value]
-    ) -> None:
+    def _guard(self, read: Read, condition: str | None, phase: Phase, derivable: set[Value], changing: list[Value]) -> None:
         """Make sure that a trace is used only while a tensor has the value that Python has got."""
         value, sources = read.array.value, self.graph.sources[read.array.value]
         if value in derivable:

@@ -36,7 +36,7 @@ from dlnode.torch._trace._check import Check
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._conditions import Outcomes, contradicts
 from dlnode.torch._trace._formulas import Plain
-from dlnode.torch._trace._optimizers import POOLED_BATCHES
+from dlnode.torch._trace._pooled_steps import POOLED_BATCHES
 from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._recording import Recording, Subject
 from dlnode.torch._trace._steps import Phase, Trace, Variable
@@ -103,6 +103,7 @@ class Taken:
     numbers: list[float]  # for Trace.numbers
     start: Position  # before its step
     end: Position
+    row: int = 0  # its number within its update
 
     @property
     def moment(self) -> Moment:
@@ -127,6 +128,7 @@ class Tracer:
         cards: Cards | None = None,
     ) -> None:
         self.subject, self.experience, self.touching = Subject(step, pooling, Variables(), cards), experience, touching
+        self.subject.variables.is_pooled = bool(pooling)
         self.of_batches: set[Variable] = set()  # those that a trace has given values of its batch or of its noise
         self.variables = self.subject.variables
         self.names: frozenset[str] = frozenset()  # of all that the step's code may read
@@ -138,6 +140,7 @@ class Tracer:
         self.overwritten: set[Variable] = set()
         self.changes_batches = False  # whether the step writes to the tensors that it gets
 
+        self.counters: dict[Variable, Any] = {}  # the scalar variables whose values Python knows
         self.outcomes: dict[str, bool] = {}  # the usual one of each condition that the nodes test
 
         self._origins = weakref.WeakKeyDictionary[Trace, _Origin]()
@@ -147,12 +150,9 @@ class Tracer:
         self._placeholders: dict[Variable, Any] = {}
         self._misses, self._cause = 0, ""
         self._latest: tuple[Any, Trace] | None = None  # the form and the trace of the last batch
-        self._counters: dict[Variable, Any] = {}  # the scalar variables whose values Python knows
-        self._next_counters: dict[Variable, Any] = {}  # after the running update, with None for an unknown value
         self._unforeseen: list[str] = []  # the paths of constants that schedulers have changed in the last replay
-        self._row = 0  # of the next batch within its update
 
-        self.snapshot = self._update_start = self.subject.snapshot()
+        self.snapshot = self.subject.snapshot()
         self._lift_settings()
         self.first_moment = Moment(Watch(self.snapshot, None, frozenset()), self.schedulers)
 
@@ -172,16 +172,16 @@ class Tracer:
 
     @property
     def watch(self) -> Watch:
-        return self._watch(self.snapshot)
+        return self.watch_of(self.snapshot)
 
-    def _watch(self, snapshot: Snapshot) -> Watch:
+    def watch_of(self, snapshot: Snapshot) -> Watch:
         return watch_of(snapshot, self.names, self.subject.lifted)
 
     def moment(self) -> Moment:
         return Moment(self.watch, self.schedulers, len(self._widenings))
 
     def position(self) -> Position:
-        return Position(self.moment(), self._counters)
+        return Position(self.moment(), self.counters)
 
     def show(self, moment: Moment, present: Moment | None = None) -> Moment:
         """Give Python the state of an earlier moment. Return one that also watches what later traces have read."""
@@ -189,13 +189,20 @@ class Tracer:
         for widening in reversed(later):
             widening.restore()
         moment.restore(present.watch if present and not later else None)
-        return Moment(self._watch(self.subject.snapshot()), self.schedulers, len(self._widenings)) if later else moment
+        return Moment(self.watch_of(self.subject.snapshot()), self.schedulers, len(self._widenings)) if later else moment
 
     def rewind(self, position: Position) -> None:
         """Continue from an earlier position, which Python must have already."""
-        self.snapshot = self._update_start = self.subject.snapshot()
-        self._counters, self._next_counters, self._row = dict(position.counters), {}, 0
+        self.snapshot = self.subject.snapshot()
+        self.counters = dict(position.counters)
         self._latest, self._misses = None, 0
+
+    def take_back(self, snapshot: Snapshot, position: Position) -> None:
+        """Return to the state before the latest batch. Its trace may have read places that the position lacks."""
+        self.latest_taken.pop()
+        self.snapshot, self.counters = snapshot, position.counters
+        self.watch.restore()
+        position.moment.restore(position.moment.watch)
 
     def set_free(self, paths: Collection[str]) -> None:
         self.subject.free.update(paths)
@@ -213,17 +220,10 @@ class Tracer:
     def take(self, batch: Batch, outcomes: Outcomes | None = None) -> Taken:
         """With `outcomes`, the batch gets a new trace, which has those in place of the usual ones."""
         self.follow_source()
-        if self._row:  # all batches of an update begin with one state
-            self._move_to(self._update_start)
-        self._update_start = self.snapshot
         start, self._wanted = self.position(), {**self.outcomes, **(outcomes or {})}
         found = self._find(batch) if outcomes is None else None
         trace, (batch, numbers) = found or self._record(batch)
         self._latest = batch.form, trace
-        self._row = (self._row + 1) % (self.subject.pooling.batches if self.subject.pooling else 1)
-        if not self._row:
-            self._counters = {v: x for v, x in (self._counters | self._next_counters).items() if x is not None}
-            self._next_counters = {}
         self.latest_taken.append(Taken(batch, trace, numbers, start, self.position()))
         return self.latest_taken[-1]
 
@@ -239,7 +239,6 @@ class Tracer:
         others = self._lift(changed, self.snapshot, now)
         if others:
             self._cause = f"the source of the batches changes {others[0]}, so each batch needs a trace of its own"
-            require(not self._row, f"machines=: the source of the batches changes {others[0]} within an update")
         self.snapshot = now
 
     def _lift(self, paths: list[str], before: Snapshot, after: Snapshot) -> list[str]:
@@ -255,7 +254,7 @@ class Tracer:
         others = [path for path in paths if path not in self.subject.lifted]
         return sorted(others, key=lambda path: path in after.places)  # a length names the container itself
 
-    def _move_to(self, snapshot: Snapshot) -> None:
+    def move_to(self, snapshot: Snapshot) -> None:
         """Give Python another state, in which the lifted numbers keep their present values."""
         if snapshot is self.snapshot:
             return
@@ -270,7 +269,7 @@ class Tracer:
         self._extend_steady_trace(batch)
         signature = self.watch.signature
         for trace, before in self._cached.get(batch.form, ()):
-            is_suitable = self._watch(before).signature == signature and not contradicts(trace.outcomes, self._wanted)
+            is_suitable = self.watch_of(before).signature == signature and not contradicts(trace.outcomes, self._wanted)
             if is_suitable and (inputs := self._replay(trace, batch)):
                 self._misses = 0
                 return trace, inputs
@@ -282,14 +281,14 @@ class Tracer:
             return
         trace, known = self.traces[0], self._cached[batch.form]
         if len(known) == 1 and self.snapshot is trace.after and trace.digest in self.experience.steady:
-            changed = self._watch(trace.before).changes(self.watch)
+            changed = self.watch_of(trace.before).changes(self.watch)
             if all(path in trace.after.tensors for path in changed):
                 known.append((trace, trace.after))
                 self.overwritten |= trace.writes.keys() - trace.reads.keys()
 
     def _replay(self, trace: Trace, batch: Batch, is_new: bool = False) -> _Inputs | None:
         """Do in Python what a trace does, and return its inputs. If a guard fails, nothing has changed."""
-        known: _scalars.Known = {x: self._counters[v] for v, x in trace.reads.items() if v in self._counters}
+        known: _scalars.Known = {x: self.counters[v] for v, x in trace.reads.items() if v in self.counters}
         plain: Plain = {value: batch.leaves[i] for i, value in trace.arrays.items() if i < len(batch.leaves)}
         _give(known, plain, trace.batch_numbers, batch.numbers)
         start, self._unforeseen = self.moment() if len(trace.phases) > 1 else None, []
@@ -301,8 +300,8 @@ class Tracer:
             if phase.scheduler:
                 self._apply(phase, known, plain)
                 self._step_scheduler(trace, phase, _resolved(phase.arguments, known, plain))
-        if is_new or self._watch(trace.after).signature != self.watch.signature:
-            self._move_to(trace.after)
+        if is_new or self.watch_of(trace.after).signature != self.watch.signature:
+            self.move_to(trace.after)
         self._apply(trace.phases[-1], known, plain)
         self._count(trace, known)
         extended = batch.extended({index: plain[value] for index, value in trace.arrays.items()})
@@ -347,14 +346,9 @@ class Tracer:
             self.snapshot.places[path].set(_resolved(effect, known, plain))
 
     def _count(self, trace: Trace, known: _scalars.Known) -> None:
-        """In a pooled update, an optimizer's counters advance once, and others for each batch."""
-        for variable, value in trace.writes.items():
-            if value.size != 1 or self._row and variable.role == "optimizer":
-                continue
-            new, old, sofar = known.get(value), self._counters.get(variable), self._next_counters.get(variable)
-            if self._row and new is not None and old is not None and sofar is not None and variable.dtype != "bool":
-                new = sofar + (new - old)
-            self._next_counters[variable] = new
+        """Earlier positions keep their own dictionary."""
+        written = {variable: known.get(value) for variable, value in trace.writes.items() if value.size == 1}
+        self.counters = {variable: x for variable, x in (self.counters | written).items() if x is not None}
 
     # New traces
 
@@ -364,7 +358,7 @@ class Tracer:
         self._misses = self._misses + 1 if batch.form in self._cached else 0
         require(self._misses <= _MOST_MISSES, self._cause)
         self.touching()
-        self._set_counters(self._counters)
+        self._set_counters(self.counters)
         watched = len(self.watch.places)
         with self._on_cpu(batch):
             recording, trace = self._new_trace(batch)
@@ -385,7 +379,7 @@ class Tracer:
 
     def _new_trace(self, batch: Batch) -> tuple[Recording, Trace]:
         """Call the step, and leave Python as it was before."""
-        recording, unknown = Recording(self.subject, batch, self._wanted), self._unknown(self._counters)
+        recording, unknown = Recording(self.subject, batch, self._wanted), self._unknown(self.counters)
         try:
             recording.run()
             while recording.find_stand_ins():
@@ -455,7 +449,7 @@ class Tracer:
         self.outcomes = trace.outcomes | self.outcomes
         for variable, start in recording.starts.items():
             if start.numel() == 1 and variable not in self.variables.written:
-                self._counters[variable] = variable.stored(start).flat[0]
+                self.counters[variable] = variable.stored(start).flat[0]
         self.names |= recording.observer.names
         self.read |= trace.reads.keys()
         self.overwritten |= trace.overwritten
@@ -468,7 +462,7 @@ class Tracer:
     def _remember(self, recording: Recording, trace: Trace) -> None:
         """Keep a trace for later batches, once another call of the step has shown that it has no hidden state."""
         experience, form = self.experience, recording.batch.form
-        changed = self._watch(trace.before).changes(self._watch(trace.after))
+        changed = self.watch_of(trace.before).changes(self.watch_of(trace.after))
         if trace.digest in experience.digests:
             experience.trusted.add(trace.structure)
         experience.digests.add(trace.digest)
@@ -519,7 +513,7 @@ class Tracer:
         try:
             taken.start.moment.restore()
             self.snapshot = taken.start.moment.watch.snapshot
-            self._move_to(taken.trace.before)
+            self.move_to(taken.trace.before)
             self._set_counters(taken.start.counters)
             with self._trying(subject, taken.batch, origin.outcomes) as recording:
                 trace = recording.trace(origin.unknown)
@@ -534,7 +528,7 @@ class Tracer:
         """Return those that the tensors give now. An error of the step is that of the eager loop."""
         self.follow_source()
         self.touching()
-        self._set_counters(self._counters)
+        self._set_counters(self.counters)
         with self._trying(replace(self.subject, pooling=None), batch, {}) as recording:
             return recording.conditions.outcomes
 

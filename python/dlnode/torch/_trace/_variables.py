@@ -38,12 +38,17 @@ class Variables:
         """Return the variable for what a place holds. `value` is that of a new one."""
         dtype, shape = dtype_of(tensor), tuple(tensor.shape)
         if (path, dtype, shape) not in self.all:
-            role = "optimizer" if path in snapshot.optimizer_paths else "weight"
+            role = "optimizer" if path in snapshot.optimizer_paths or self._is_of_scaler(path, snapshot) else "weight"
             self.all[path, dtype, shape] = Variable(path, role, dtype, shape, self.stored_order(tensor), value)
         variable = self.all[path, dtype, shape]
         if variable.role == "weight" and self._is_trained(tensor, snapshot):
             variable.role = "trainable"
         return variable
+
+    def _is_of_scaler(self, path: str, snapshot: Snapshot) -> bool:
+        """With `machines=`, a GradScaler changes once in an update, as its optimizer does."""
+        owner = snapshot.places.get(path.rpartition(".")[0]) if self.is_pooled else None
+        return bool(owner and isinstance(owner.value, torch.amp.GradScaler))
 
     def _is_trained(self, tensor: torch.Tensor, snapshot: Snapshot) -> bool:
         """With `machines=`, a trained tensor changes once in an update. That is right only if an optimizer has it."""

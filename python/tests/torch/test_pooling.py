@@ -1,0 +1,120 @@
+"""`machines=` follows its rules for each kind of variable, or refuses."""
+
+import os
+import random
+from typing import Any
+
+import pytest
+import torch
+from dlnode.torch import Cluster, TranslationError
+from loops import assert_same, batches, seed, trainer
+from pooled_loops import CLASSES, OPTIMIZERS, PARTS, SAMPLES, WIDTH, Loop
+from torch import nn, optim
+from torch.nn import functional
+
+DRAWN_LOOPS = int(os.environ.get("DLNODE_POOLED_LOOPS", "6"))
+
+
+def many(machines: int) -> Cluster:
+    return Cluster(machines=machines, link="100Gbit")  # for exact gradients
+
+
+@pytest.mark.parametrize("number", range(DRAWN_LOOPS))
+def test_drawn_loops_follow_the_rules(number: int) -> None:
+    """The first six loops have each part and each optimizer."""
+    draw = random.Random(number)
+    is_covering = number < 6
+    parts = [group[number % len(group)] if is_covering else draw.choice(group) for group in PARTS]
+    parts = draw.sample(parts, len(parts) if is_covering else draw.randint(1, len(parts)))
+    optimizer = list(OPTIMIZERS)[number % len(OPTIMIZERS)]
+    machines, alone, done = draw.randint(2, 4), draw.choice([0, 3]), draw.choice([0, 10_000])
+    sizes = [SAMPLES] * draw.randint(5, 7)
+    sizes[-1] -= not any(part.needs_equal_sizes for part in parts)
+    print("seed", number, [part.__name__ for part in parts], optimizer, machines, alone, done, sizes)
+
+    def run(train: Any) -> Any:
+        torch.manual_seed(number)
+        loop, tasks = Loop(parts, optimizer, done), random.Random(number)
+        data = [(torch.randn(size, WIDTH), torch.randint(CLASSES, (size,)), tasks.choice("ab")) for size in sizes]
+        losses = list(map(loop.step, data[:alone]))
+        losses += [loss for _ in range(2) for loss in train(loop, data)]
+        return losses, loop.state
+
+    wanted = run(lambda loop, data: loop.pooled(data, machines))
+    with many(machines) as cluster:
+        assert_same(run(lambda loop, data: cluster.train(loop.step, data)), wanted)
+
+
+def test_an_average_that_begins_ends_its_update_early() -> None:
+    def program(train: Any) -> Any:
+        weight, average = nn.Linear(1, 1, bias=False), optim.swa_utils.AveragedModel(nn.Linear(1, 1, bias=False))
+        optimizer, total = optim.SGD(weight.parameters(), 0.0), torch.zeros(())
+
+        def step(x: Any) -> Any:
+            optimizer.zero_grad()
+            weight(x).sum().backward()
+            optimizer.step()
+            average.update_parameters(weight)
+            return total.add_(x.sum()).clone()
+
+        return list(train(step, torch.randn(9, 2, 1))), average.state_dict()
+
+    seed()
+    wanted = program(map)
+    seed()
+    with many(3) as cluster:
+        assert_same(program(cluster.train), wanted)
+
+
+def test_hooks_of_an_optimizer_see_and_change_its_own_settings() -> None:
+    seed()
+    own = trainer(lr=0.1)
+    scheduler = optim.lr_scheduler.ExponentialLR(own.optimizer, 0.9)
+    own.optimizer.register_step_post_hook(lambda *_: scheduler.step())
+    with many(4) as cluster:
+        list(cluster.train(own.step, batches(10)))
+    assert own.optimizer.param_groups[0]["lr"] == pytest.approx(0.1 * 0.9**10)
+
+
+class Refused:
+    def __init__(self) -> None:
+        self.heads, self.layer = nn.ModuleList(nn.Linear(6, 3) for _ in range(2)), nn.GRU(6, 6)
+        self.optimizer = optim.Adam(self.heads.parameters())
+        self.hidden, self.count = torch.zeros(1, 6), torch.tensor(0)
+
+    def train(self, loss: Any, before_update: Any = lambda: None) -> None:
+        self.optimizer.zero_grad()
+        loss.backward()
+        before_update()
+        self.optimizer.step()
+
+    def recurrent(self, batch: Any) -> None:
+        x, hidden = self.layer(batch[0], self.hidden)
+        self.hidden = hidden.detach()
+        self.train(self.heads[0](x.detach()).sum())
+
+    def one_head(self, batch: Any) -> None:
+        self.train(functional.cross_entropy(self.heads[batch[2]](batch[0]), batch[1]))
+
+    def scaled_by_batch(self, batch: Any) -> None:
+        self.train(self.heads[0](batch[0]).sum(), lambda: self.heads[0].bias.grad.div_(batch[1].sum()))
+
+    def scaled_by_counter(self, batch: Any) -> None:
+        self.count += 1
+        self.train(self.heads[0](batch[0]).sum(), lambda: self.heads[0].bias.grad.mul_(self.count % 2 == 0))
+
+
+REFUSALS = {
+    "recurrent": r"test_pooling.py:\d+.*hidden cannot be pooled, because each batch needs the value",
+    "one_head": r"test_pooling.py:\d+.*Add 0 \* parameter.sum\(\) to the loss",
+    "scaled_by_batch": r"test_pooling.py:\d+.*each batch would also change it in a way of its own",
+    "scaled_by_counter": r"test_pooling.py:\d+.*tests a counter that differs between batches",
+}
+
+
+@pytest.mark.parametrize("name", REFUSALS)
+def test_what_has_no_rule_is_refused(name: str) -> None:
+    seed()
+    data = [(*batch, index % 2 == 1) for index, batch in enumerate(batches(8))]
+    with pytest.raises(TranslationError, match=REFUSALS[name]), many(2) as cluster:
+        list(cluster.train(getattr(Refused(), name), data))
