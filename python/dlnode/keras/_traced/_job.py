@@ -24,7 +24,7 @@ from dlnode._run import _job_file
 from dlnode._run._pooling import Pooling
 from dlnode._run._probe import plan_step
 from dlnode._run._workspace import Run
-from dlnode.keras import _optimizer, _private, _variables
+from dlnode.keras import _optimizer, _private, _variables, _versions
 from dlnode.keras._arguments import Request, Sizing
 from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
@@ -47,6 +47,8 @@ class Tracing(Converted):
 
     FROZEN = "values in the variables that it does not train"
     ALLOWS_NONFINITE = True
+
+    guessing_runs: frozenset[Path] = frozenset()  # whose steps are those of `Pooling.is_guessing`
 
     def __init__(self, request: Request, training: Source) -> None:
         super().__init__(request, training, Rules())
@@ -382,11 +384,21 @@ class Tracing(Converted):
         return run.key == key
 
     def has_steps_of(self, run: Run, directory: Path) -> bool:
-        job = _job_file.read(run.path / "job.yaml")
-        return _resuming.has_same_steps(self, from_text(job["program"]["steps"]), run, directory)
+        file = from_text(_job_file.read(run.path / "job.yaml")["program"]["steps"])
+        if _resuming.has_same_steps(self, file, run, directory):
+            return True
+        if not (self.pooling and run.has_work and run.converter != _versions.converter()):
+            return False
+        older = copy.copy(self)
+        older.pooling, older.steps = Pooling(self.pooling.batches, is_guessing=True), {}
+        if is_same := _resuming.has_same_steps(older, file, run, directory / "older"):
+            self.guessing_runs |= {run.path}
+        return is_same
 
     def resume(self, run: Run) -> None:
         """Take the steps and the columns of the stored job. The first fed batches may have other shapes now."""
+        if self.pooling and run.path in self.guessing_runs:
+            self.pooling = Pooling(self.pooling.batches, is_guessing=True)
         job = _job_file.read(run.path / "job.yaml")
         steps = from_text(job["program"]["steps"])["steps"]
         if steps != list(self.steps.values()):
