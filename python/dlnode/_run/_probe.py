@@ -1,6 +1,6 @@
 """Runs one train step of a tensor program in the way of a node, with `dlnode job probe`."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -12,7 +12,7 @@ from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
 from dlnode._run._process import INVALID_JOB, query
-from dlnode._run._tensors import load_arrays, save_arrays
+from dlnode._run._tensors import read_arrays, read_sizes, save_arrays
 
 
 class Stepped(NamedTuple):
@@ -28,18 +28,33 @@ def plan_step(directory: Path, file: bytes, *flags: str) -> Json:
     return _probe(directory, file, *flags)
 
 
-def run_step(directory: Path, file: bytes, entries: Sequence[Entry], state: Arrays, batch: Sequence[Any]) -> Stepped:
-    """Run a program with one train step in a new directory. Raise TranslationError if dlnode rejects the program."""
+def run_step(
+    directory: Path,
+    file: bytes,
+    entries: Sequence[Entry],
+    state: Arrays,
+    batch: Sequence[Any],
+    summary: Callable[[Any], Any] = lambda array: array,
+) -> Stepped:
+    """Run a program with one train step in a new directory. Raise TranslationError if dlnode rejects the program.
+
+    Only the `summary` of each result stays in memory.
+    """
     directory.mkdir(parents=True)
     entries = [entry for entry in entries if state[entry.name].size]
     inputs = {stored_name(entry): encoded(entry, state[entry.name]) for entry in entries}
     inputs |= {f"batch/{i}": _stored(tensor) for i, tensor in enumerate(batch) if tensor.size}
     save_arrays(directory / "inputs.safetensors", inputs)
     _probe(directory, file, "inputs.safetensors", "results.safetensors")
-    results = load_arrays(directory / "results.safetensors")
-    after = {entry.name: decoded(entry, results[stored_name(entry)]) for entry in entries}
-    logs = {name.removeprefix("log/"): array for name, array in results.items() if name.startswith("log/")}
-    return Stepped(after, logs)
+    results = directory / "results.safetensors"
+
+    def read(name: str) -> Any:
+        ((_, array),) = read_arrays(results, [name])  # an open file would keep all that was read in memory
+        return array
+
+    after = {entry.name: summary(decoded(entry, read(stored_name(entry)))) for entry in entries}
+    names = [name for name, _ in read_sizes(results) if name.startswith("log/")]
+    return Stepped(after, {name.removeprefix("log/"): summary(read(name)) for name in names})
 
 
 def _probe(directory: Path, file: bytes, *arguments: str) -> Json:

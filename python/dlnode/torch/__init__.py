@@ -20,7 +20,7 @@ Python traces the step, and Go computes it:
       _turns                    when a signal handler or a thread may use it
       _lost                     what stands for a gradient that the nodes have not kept
       _jobs, _nodes             the run that computes a call; its feed, results and states
-      _journal                  what a restarted script needs to resume a call
+      _runs/                    what a repeated script gets back from dir=
 
 All of them may use _private, which has the private names of PyTorch.
 """

@@ -49,7 +49,7 @@ _REMEDIES = Remedies(
 class _Point(NamedTuple):
     """A place between two updates, to which a call can return."""
 
-    count: int  # of the batches before it
+    batches: int  # before it
     position: Position
     lacking: frozenset[Variable]
 
@@ -75,7 +75,7 @@ class Call:
         self.jobs, self.experience, self.is_training = jobs, experience, is_training
         self.objects = Objects(is_training, self._recompute, self._set_free)
         cards = Cards() if jobs.options.device else None
-        self.tracer = self.objects.tracer = Tracer(step, jobs.pooling, experience, self.objects.tripwire.disarm, cards)
+        self.tracer = self.objects.tracer = Tracer(step, jobs.pooling, experience, self.objects.unguarded, cards)
         self.source = Source(batches, axis, self.tracer, self.objects.reading)
         self._lost = [path for path, tensor in self.tracer.snapshot.tensors.items() if isinstance(tensor, Lost)]
         self.updates = Updates(self.tracer, self.source, is_training, self._lost)
@@ -98,7 +98,7 @@ class Call:
         try:
             self.source.open()
             while planned := self.updates.peek(-(-_PLANNED // self.jobs.options.machines)):
-                if isinstance(self.updates.error, TranslationError) and not self._last.count:
+                if isinstance(self.updates.error, TranslationError) and not self._last.batches:
                     break  # so that nothing is trained
                 yield from self._epoch(Demand(planned, self.is_training))
             self._finish()
@@ -200,9 +200,10 @@ class Call:
         for taken in update.batches:
             taken.trace.copy_numbers()
         self.experience.results += len(update.batches)
-        self._unaudited = _audit.latest_of_each_kind([*self._unaudited, *update.batches])
+        if update.first:  # no code of the user's has run since the first trace
+            self._unaudited = _audit.latest_of_each_kind([*self._unaudited, *update.batches])
         self._passed.append(self._last)
-        while self._passed and not nodes.has_state_after(self._passed[0].count - self._first):
+        while self._passed and not nodes.has_state_after(self._passed[0].batches - self._first):
             self._passed.popleft()
 
     def _end_in_step(self, nodes: Nodes, demand: Demand, update: Update) -> bool:
@@ -235,7 +236,7 @@ class Call:
         assert nodes, "an epoch is running"
         self._pending.clear()
         if self._last is not self._base:
-            nodes.states.keep_checkpoint(nodes.journal.first_step + self._last.count - self._first)
+            nodes.states.keep_checkpoint(nodes.journal.first_step + self._last.batches - self._first)
         nodes.stop()
         self._rebase(nodes, self._last)
         self._nodes = None
@@ -256,8 +257,8 @@ class Call:
         self._cut()
         self.tracer.show(self._last.position.moment)
         self.objects.load({}, self._last.shown)
-        position = self._last.position if self._last.count else update.batches[0].start
-        self.updates.rewind(position, self._last.count, self._last.lacking)
+        position = self._last.position if self._last.batches else update.batches[0].start
+        self.updates.rewind(position, self._last.batches, self._last.lacking)
 
     # Changes that no watch has seen
 
@@ -268,7 +269,7 @@ class Call:
             self._audit()
             if self._passed:  # the nodes may drop the audited state before the next audit, so this one stands in
                 checkpoint = self._passed[0]
-                if not nodes.has_state_after(checkpoint.count - self._first - 1):
+                if not nodes.has_state_after(checkpoint.batches - self._first - 1):
                     nodes.states.end_process()  # it may have passed that state
                     self._rebase(nodes, checkpoint)
 
@@ -279,7 +280,7 @@ class Call:
         except TranslationError:
             self._last = self._base  # so that none of the epoch's steps counts
             raise
-        if self.source.sharing and self.source.sharing.has_users_code and self._last.count:
+        if self.source.sharing and self.source.sharing.has_users_code and self._last.batches:
             self._audit()
 
     def _audit(self) -> None:
@@ -287,9 +288,9 @@ class Call:
         try:
             _audit.audit(self.tracer, _audit.latest_of_each_kind([*self._unaudited, *upcoming]))
         except TranslationError as error:
-            is_kept = self._nodes and self._nodes.has_state_after(self._audited.count - self._first)
-            self._last = self._audited if is_kept and self._audited.count > self._base.count else self._base
-            undone = f"The model has the state before batch {self._last.count} of the call"
+            is_kept = self._nodes and self._nodes.has_state_after(self._audited.batches - self._first)
+            self._last = self._audited if is_kept and self._audited.batches > self._base.batches else self._base
+            undone = f"The model has the state before batch {self._last.batches} of the call"
             raise TranslationError(*error.parts, *[undone] * self.is_training) from None
         self._audited, self._unaudited = self._last, []
 
@@ -317,7 +318,7 @@ class Call:
         if not nodes or self._last is self._base or not self._written:
             return {}
         nodes.journal.end()  # a restart would have to compute all steps again too
-        if nodes.has_state_after(self._last.count - self._first):
+        if nodes.has_state_after(self._last.batches - self._first):
             remedy = "It is faster to train on itertools.islice(batches, n) at a time, and to use the model in between"
             cause = "the loop uses the model, so this machine repeats the steps of the nodes"
             self.experience.warn_once(f"{cause}. {remedy}")
@@ -326,10 +327,10 @@ class Call:
     def _state_at(self, nodes: Nodes, point: _Point) -> Values:
         if not self._written:
             return {}
-        if not nodes.has_state_after(point.count - self._first):
+        if not nodes.has_state_after(point.batches - self._first):
             remedy = "Run the script again, which then restarts this call"
             raise TranslationError(f"the loop needs the model of a batch that the resumed call has passed. {remedy}")
-        return nodes.state_after(point.count - self._first, self._written)
+        return nodes.state_after(point.batches - self._first, self._written)
 
     # The end
 
@@ -343,7 +344,7 @@ class Call:
             self.tracer.show(shown.moment)
         if not (is_as_shown and objects.is_loaded):
             objects.load({}, shown)
-        objects.release(shown, () if self._base.count else self._lost)
+        objects.release(shown, () if self._base.batches else self._lost)
         self.is_done = True
         self.source.close()
         objects.turns.end()
@@ -361,10 +362,10 @@ class Call:
         try:
             if objects.is_in_body and objects.is_loaded and objects.last.moment is self._last.position.moment:
                 self._base = self._last
-            elif nodes and (not has_failed or nodes.has_state_after(self._last.count - self._first)):
+            elif nodes and (not has_failed or nodes.has_state_after(self._last.batches - self._first)):
                 self._cut()
         except BaseException:
-            say(f"the model has the state before batch {self._base.count} of the call")
+            say(f"the model has the state before batch {self._base.batches} of the call")
             raise
         finally:
             try:

@@ -113,8 +113,7 @@ class Cluster(Options):
             self.model_sha256 = ""
         with session.leaving(call), contextlib.closing(call.results()) as results:
             for result in results:
-                if call.is_done and call.model_sha256:
-                    self.model_sha256 = call.model_sha256
+                self._note_hash(call)
                 was_done = call.is_done
                 session.settle(call)
                 yield result
@@ -122,6 +121,11 @@ class Cluster(Options):
                     remedy = "Train on itertools.islice(batches, n) at a time, and make the other call in between"
                     cause = "another call of the cluster, or its end, has ended this one"
                     raise TranslationError(f"{users_line().quoted}: {cause}. {remedy}")
+            self._note_hash(call)
+
+    def _note_hash(self, call: Call) -> None:
+        if call.is_done and call.model_sha256:
+            self.model_sha256 = call.model_sha256
 
 
 class _Session:
@@ -164,6 +168,8 @@ class _Session:
         if call.is_done and tripwire.outer:
             tripwire.outer = None
             self.jobs.lag.end_call(call.tracer.subject.snapshot, (tensor for tensor, _ in tripwire.tensors))
+        if call.is_done:
+            call.tracer.variables.forget_values()
         self.jobs.lag.rearm()
 
     @contextlib.contextmanager

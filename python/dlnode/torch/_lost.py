@@ -1,6 +1,5 @@
 """A tensor whose values the nodes have not kept, such as a gradient after a call. Any use of them is refused."""
 
-import contextlib
 from typing import Any
 
 import torch
@@ -15,7 +14,7 @@ _MOVING = {"to", "cpu", "cuda", "float", "double", "half", "bfloat16", "type", "
 _WITHOUT_VALUES = {
     *HARMLESS,
     *"grad_fn is_cpu is_meta is_mkldnn is_nested is_quantized detach_ requires_grad_ share_memory_".split(),
-    *"stride storage_offset untyped_storage is_inference zeros_like empty_like".split(),
+    *"stride storage_offset untyped_storage is_inference is_conj is_neg zeros_like empty_like".split(),
 }
 _REPLACING = {"zero_", "fill_", "copy_"}  # all values of their first argument
 
@@ -64,10 +63,16 @@ def refusal(description: str) -> str:
 
 def lose(tensor: torch.Tensor, path: str) -> None:
     find(tensor)
-    if tensor.is_floating_point() and 0 not in tensor.stride():
-        with torch.inference_mode() if tensor.is_inference() else contextlib.nullcontext():
-            tensor.data = torch.full_like(tensor, torch.nan) if tensor.grad_fn else tensor.data.fill_(torch.nan)
+    if tensor.is_floating_point():
+        with torch.inference_mode(tensor.is_inference()):
+            tensor.data = torch.full_like(tensor, torch.nan)
     _mark(tensor, describe(path))
+
+
+def shrink(tensor: torch.Tensor) -> None:
+    """Free the memory of a lost tensor that a step has replaced. `lose` gives it some again."""
+    with _private.ignoring_subclasses(), torch.inference_mode(tensor.is_inference()):
+        tensor.data = tensor.new_zeros(()).expand(tensor.shape)
 
 
 def _mark(tensor: Any, description: str) -> None:

@@ -20,7 +20,7 @@ from dlnode.torch._trace._steps import Trace, Variable
 from dlnode.torch._trace._tracer import Tracer
 from dlnode.torch._trace._watch import Moment, Watch, repeat
 from dlnode.torch._tripwire import Tripwire
-from dlnode.torch._turns import Turns
+from dlnode.torch._turns import Turns, pausing_threads
 
 Values = Mapping[Variable, torch.Tensor]
 
@@ -68,16 +68,29 @@ class Objects:
 
     def arm(self) -> None:
         tracer = self.tracer
-        if tracer.traces and tracer.traces[-1] is not self._guarded:
+        if not tracer.traces or tracer.traces[-1] is self._guarded and self._knows_aliases:
+            self.tripwire.arm()
+            return
+        with pausing_threads():
             self._guarded, variables = tracer.traces[-1], tracer.variables.all.values()
             self.tripwire.disarm()
             snapshots = self._guarded.before, self._guarded.after
             self.tripwire.add((x, v) for v in variables for each in snapshots if (x := v.tensor_in(each)) is not None)
-        if self._guarded and not self._knows_aliases:
-            self.tripwire.disarm()
-            self.tripwire.find_aliases()
+            if not self._knows_aliases:
+                self.tripwire.find_aliases()
             self._knows_aliases = True
-        self.tripwire.arm()
+            self.tripwire.arm()
+
+    @contextlib.contextmanager
+    def unguarded(self) -> Iterator[None]:
+        """Surround a use of the tensors by dlnode, which leaves them with values that no code of the user's may see."""
+        with pausing_threads():
+            self.tripwire.disarm()
+            try:
+                yield
+            finally:
+                self.is_loaded = False
+                self.arm()
 
     def fail_on_use(self, failure: BaseException) -> None:
         """Keep the script from going on with a model that lacks some steps, after an error that had no caller."""
@@ -184,8 +197,6 @@ class Objects:
             candidates = [variable for variable in variables.all.values() if variable not in lacking]
         else:
             candidates = [variable for variable in touched if variable not in variables.written]
-        if candidates:
-            self.tripwire.disarm()
         changed = [v.path for v in candidates if _differs(v.tensor_in(snapshot), self._loaded.get(v, v.value))]
         if not changed:
             self.is_loaded, self._loaded = False, {}
@@ -194,7 +205,6 @@ class Objects:
     def require_unchanged(self) -> None:
         """Refuse changes that no tripwire notices, since they go through NumPy."""
         tracer, first = self.tracer, self.tracer.traces[0].before
-        self.tripwire.disarm()
         constants = (variable for variable in tracer.read if variable not in tracer.variables.written)
         changed = [v.path for v in constants if _differs(v.tensor_in(tracer.snapshot), v.value)]
         changed += Watch(first, tracer.names, tracer.subject.lifted).changed_arrays() if first.progress else ()

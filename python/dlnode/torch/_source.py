@@ -144,9 +144,9 @@ _leftovers: list[_Leftover] = []  # an iterator may outlive its cluster
 
 
 def _take_leftovers(source: Any, axis: int) -> collections.deque[Read]:
-    for leftover in _leftovers:
-        leftover.forget_unused()
-    _leftovers[:] = [leftover for leftover in _leftovers if leftover.iterators]
+    for each in _leftovers:
+        each.forget_unused()
+    _leftovers[:] = [each for each in _leftovers if each.iterators]
     own = set(map(id, reach_of(source).iterators)) if _leftovers and isinstance(source, Iterator) else set()
     leftover = next((each for each in _leftovers if not own.isdisjoint(map(id, each.iterators))), None)
     if not leftover:

@@ -2,14 +2,42 @@
 
 import contextlib
 import signal
+import sys
 import threading
 import types
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from dlnode._run import _states
+from dlnode.torch._trace._code import is_users
 
 _SIGNALS = [number for number in signal.Signals if number.name != "SIGCHLD"]  # a DataLoader watches its workers by that
+
+_LONGEST_PAUSE = 60  # seconds; a step may wait for a thread of the user's
+
+
+@contextlib.contextmanager
+def pausing_threads() -> Iterator[None]:
+    """Stop other threads at their next call in the user's code, while no tripwire guards the tensors."""
+    is_over, own, of_new_threads = threading.Event(), sys.getprofile(), threading.getprofile()
+    if own or of_new_threads:  # a profiler is running, or a pause
+        yield
+        return
+    caller = threading.get_ident()
+
+    def pause(frame: types.FrameType, *_: Any) -> None:
+        if threading.get_ident() != caller and is_users(frame.f_code.co_filename):
+            is_over.wait(_LONGEST_PAUSE)
+            sys.setprofile(None)
+
+    threading.setprofile_all_threads(pause)
+    threading.setprofile(None)  # a thread that the step starts belongs to it
+    sys.setprofile(None)
+    try:
+        yield
+    finally:
+        is_over.set()
+        threading.setprofile_all_threads(None)
 
 
 class _Handler:

@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from dlnode._refusals import TranslationError, require
+from dlnode._refusals import TranslationError
 from dlnode.torch import _lost
 from dlnode.torch._sharing import IN_PIECES
 from dlnode.torch._source import Source
@@ -14,7 +14,7 @@ from dlnode.torch._trace._branches import Branches
 from dlnode.torch._trace._code import line_of
 from dlnode.torch._trace._generators import Seeds
 from dlnode.torch._trace._rows import Rows
-from dlnode.torch._trace._steps import Step, Variable
+from dlnode.torch._trace._steps import Step, Trace, Variable
 from dlnode.torch._trace._tracer import Position, Taken, Tracer
 
 
@@ -170,11 +170,26 @@ class Updates:
     def _take(self, batch: Batch) -> Taken:
         tracer = self.tracer
         taken = self._taker.take(batch, self.branches.outcomes_for(self.count, self.source.upcoming))
-        remedy = "Write x = x - mean in place of x -= mean"
-        is_kept = tracer.changes_batches and isinstance(self.source.given, (list, tuple))
-        require(not is_kept, f"the step changes a tensor of its batch in place, which the list keeps. {remedy}")
+        if taken.trace.changed_tensors:
+            self._require_new(batch, taken.trace.changed_tensors)
+        if self._lost and not self.count:
+            self._shrink_replaced(taken.trace)
         taken.batch.keys = self.seeds.take(taken.trace.generators, self.count, tracer.snapshot.places)
         return taken
+
+    def _shrink_replaced(self, trace: Trace) -> None:
+        for variable in trace.overwritten:
+            tensor = variable.tensor_in(trace.before)
+            if isinstance(tensor, _lost.Lost) and tensor is not variable.tensor_in(trace.after):
+                _lost.shrink(tensor)
+
+    def _require_new(self, batch: Batch, changed: list[int]) -> None:
+        """The nodes write to a copy, so a source that gives the same tensor again would lack that write."""
+        seen = self.tracer.experience.written_batches
+        if isinstance(self.source.given, (list, tuple)) or any(batch.has_come_before(i, seen) for i in changed):
+            cause = "the step changes a tensor of its batch in place, which the source keeps"
+            line = line_of("", [], self.tracer.subject.step)
+            raise TranslationError(f"{line}: {cause}. Write x = x - mean in place of x -= mean, or call clone first")
 
     def _read_in_step(self, shared: str) -> None:
         self.source.is_in_step = True

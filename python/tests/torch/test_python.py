@@ -97,6 +97,14 @@ def test_a_batch_that_is_connected_to_more_is_refused(cause: str) -> None:
         next(cluster.train(step, source))
 
 
+def test_a_write_to_a_batch_that_comes_again_is_refused() -> None:
+    rows = torch.ones(3, 8)
+    with Cluster() as cluster:
+        assert list(cluster.evaluate(lambda x: x.mul_(2).sum().item(), iter(rows))) == [16] * 3
+        with pytest.raises(TranslationError, match="in place, which the source keeps"):
+            list(cluster.evaluate(lambda x: x.mul_(2).sum().item(), iter(rows)))
+
+
 @pytest.mark.parametrize("machines", [1, 2])
 def test_the_check_finds_a_wrong_replacement(machines: int, monkeypatch: Any) -> None:
     seed()

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import os
 import queue
 import signal
 import threading
@@ -199,3 +200,30 @@ def test_whoever_uses_the_model_gets_the_state_of_the_last_result(user: str) -> 
     for count, state in saved:
         assert_same(state, states[count]["model"])
     assert_same(own.state, states[-1])
+
+
+@pytest.mark.filterwarnings("ignore:the loop uses the model")
+def test_a_thread_sees_nothing_of_a_trace() -> None:
+    """A later trace wakes the thread, and gives it the time to copy a weight that only the trace has written."""
+    seed()
+    own, seen, (reading_end, writing_end) = trainer(), [], os.pipe()
+    marked = torch.zeros(2)
+
+    def copy_when_told() -> None:
+        os.read(reading_end, 1)
+        seen.append(marked.clone())
+
+    def step(batch: Any) -> Any:
+        marked.add_(1000 if batch[2] else 1)
+        if batch[2]:
+            os.write(writing_end, b"x")
+        return own.step(batch)
+
+    (thread := threading.Thread(target=copy_when_told)).start()
+    with Cluster() as cluster:
+        count = sum(1 for _ in cluster.train(step, [(*batch, i == 39) for i, batch in enumerate(batches(40))]))
+    thread.join()
+    os.close(reading_end)
+    os.close(writing_end)
+    assert count == 40
+    assert seen[0][0] in (*range(3, 40), 1039)

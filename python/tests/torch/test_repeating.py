@@ -327,3 +327,19 @@ def test_a_cluster_outlives_a_fork_that_exits_and_a_program_that_is_killed(tmp_p
     with Cluster(dir=tmp_path) as cluster:
         model, _ = script.play(Disturbed())
     assert_same([model.state_dict(), script.seen], [eager.play(Eager())[0].state_dict(), eager.seen])
+
+
+def test_an_error_of_the_source_loses_nothing(tmp_path: Path, trained: Any) -> None:
+    def failing(epoch: int, numbered: Any) -> Iterator[Any]:
+        yield from numbered[: 4 if epoch == 3 else None]
+        if epoch == 3:
+            raise Interruption
+
+    wanted = Script().run(None)
+    with pytest.raises(Interruption):
+        Script(source=failing).run(tmp_path)
+    trained()
+    assert_same(Script().run(tmp_path), wanted, tolerance=0)
+    assert trained() == BATCHES - 4
+
+

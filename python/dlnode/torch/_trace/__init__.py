@@ -5,6 +5,7 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
     _recording                one call of the step, and the `Trace` that it gives
       _recorder                 follows each ATen operation; _tensors has their views and writes
       _functions                replaces the functions that the recorder cannot follow; _recurrent those of RNNs
+      _lists, _encoders         lists that hold scalar tensors; the padding of nn.TransformerEncoder
       _numbers                  stands for a Python number that changes from batch to batch
       _arrays                   stands for an array of NumPy in a batch
       _formulas, _tables        what Python computes from such numbers and arrays, again for each batch

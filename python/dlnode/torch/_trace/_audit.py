@@ -1,13 +1,16 @@
 """Traces a step again, to learn what no watch can tell: whether the state that it reads has changed unseen."""
 
+import contextlib
 import dataclasses
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from typing import Any
 
 from dlnode._graph._functions import Op
 from dlnode._graph._prune import all_ops
 from dlnode._refusals import TranslationError
+from dlnode.torch._trace import _plain
 from dlnode.torch._trace._code import line_of
+from dlnode.torch._trace._recording import Recording
 from dlnode.torch._trace._steps import Trace
 from dlnode.torch._trace._tracer import Taken, Tracer
 
@@ -26,11 +29,41 @@ def latest_of_each_kind(batches: Iterable[Taken]) -> list[Taken]:
 def audit(tracer: Tracer, batches: Iterable[Taken]) -> None:
     """Raise TranslationError unless the step still does with some batches what their traces do."""
     for taken in batches:
-        earlier, now = dataclasses.replace(taken.trace), tracer.retrace(taken)  # a copy has no cached digest
+        earlier, now = dataclasses.replace(taken.trace), _retrace(tracer, taken)  # a copy has no cached digest
         if earlier.digest != now.digest:
             where = _first_difference(earlier, now) or line_of("", [], tracer.subject.step)
             cause = "something that the step reads has changed during the call, in a place that dlnode cannot watch"
             raise TranslationError(f"{where}: {cause}. Let the batch bring that value, or change it between two calls")
+
+
+def _retrace(tracer: Tracer, taken: Taken, free: Collection[str] = ()) -> Trace:
+    """Trace a batch again as its trace was made, perhaps with further numbers free."""
+    origin = tracer.origins[taken.trace]
+    subject = dataclasses.replace(origin.subject, free=origin.subject.free.union(free))
+    with tracer.unguarded(), _before(tracer, taken):
+        with tracer.calling(taken.batch, taken.trace.before, taken.start.counters):
+            with Recording(subject, taken.batch, origin.outcomes).trying() as recording:
+                trace = recording.trace(origin.unknown)
+                recording.optimizers.gradients.clear()
+                if not free and recording.is_repeatable:
+                    _plain.compare(recording)
+    return trace
+
+
+@contextlib.contextmanager
+def _before(tracer: Tracer, taken: Taken) -> Iterator[None]:
+    """Give Python the state in which a trace was made, with the numbers that it has taken for a batch."""
+    present, lifted = tracer.moment(), tracer.origins[taken.trace].subject.lifted
+    numbers = {path: number for path, number in taken.start.moment.numbers.items() if path in lifted}
+    try:
+        taken.start.moment.restore()
+        watch = tracer.watch_of(taken.trace.before)
+        watch.restore()
+        for place in watch.numbers:
+            place.set(numbers.get(place.path, place.value))
+        yield
+    finally:
+        present.restore()
 
 
 def _first_difference(earlier: Trace, now: Trace) -> str:
@@ -47,7 +80,7 @@ def _described(op: Op) -> tuple[Any, ...]:
 def set_free(tracer: Tracer, paths: Collection[str], batches: list[Taken]) -> bool:
     """Let the loop's body change some numbers from now on, unless the traces of some batches use one of them."""
     examples = {taken.trace.structure: taken for taken in batches}
-    traces = {structure: tracer.retrace(taken, paths) for structure, taken in examples.items()}
+    traces = {structure: _retrace(tracer, taken, paths) for structure, taken in examples.items()}
     free = set(paths).union(*(trace.copies for trace in traces.values()))
     if any(trace.used_paths & free for trace in traces.values()):
         return False

@@ -2,7 +2,9 @@
 
 import collections
 import copy
-from collections.abc import Mapping
+import weakref
+import zlib
+from collections.abc import Mapping, MutableMapping
 from typing import Any, NoReturn
 
 import numpy as np
@@ -34,6 +36,7 @@ class Batch:
         self.keys: dict[Any, list[int]] = {}  # of its random numbers, unless the seed of the call gives them
         self.trainable: list[int] = []  # the indices of the tensors whose gradients would reach a parameter
         self._storages: list[int] = []  # the address of the memory from which each has come
+        self._origins: dict[int, tuple[Any, int]] = {}  # a weak reference to that memory, and the offset, by the index
         form: list[Any] = []
         taken: dict[int, tuple[Any, int]] = {}  # each tensor or array with its index, by its id
         self.nest = map_leaves(lambda leaf: self._take(leaf, form, taken), given, form)
@@ -69,6 +72,7 @@ class Batch:
     def _add_tensor(self, tensor: torch.Tensor) -> None:
         if tensor.grad_fn or isinstance(tensor, torch.nn.Parameter):
             self.trainable.append(len(self.tensors))
+        self._origins[len(self.tensors)] = weakref.ref(tensor.untyped_storage()), tensor.storage_offset()
         dtype = torch.float32 if tensor.dtype in HALVES else tensor.dtype
         self.tensors.append(_copy(tensor.detach(), dtype).requires_grad_(tensor.requires_grad))
         self.leaves.append(self.tensors[-1])
@@ -79,6 +83,16 @@ class Batch:
     def shares_memory(self, index: int) -> bool:
         """Report whether a tensor has come from the same memory as another one."""
         return index < len(self._storages) and self._storages.count(self._storages[index]) > 1
+
+    def has_come_before(self, index: int, seen: MutableMapping[Any, set[Any]]) -> bool:
+        """Report whether the source has given the same values from the same memory. `seen` learns this tensor."""
+        reference, offset = self._origins.pop(index, (None, 0))  # the same batch may be taken again
+        if not reference or (storage := reference()) is None:
+            return False
+        marks, mark = seen.setdefault(storage, set()), (offset, zlib.crc32(np.ascontiguousarray(self.array(index))))
+        has_come = mark in marks
+        marks.add(mark)
+        return has_come
 
     def extended(self, arrays: Mapping[int, Any]) -> Batch:
         """Return the batch with further tensors at some indices, for the arrays that NumPy has computed from it."""

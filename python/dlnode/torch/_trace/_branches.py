@@ -1,12 +1,13 @@
 """Chooses the branch for an update at which the nodes have failed."""
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._conditions import FAILED_GUARD, Outcomes, after_failure, contradicts
+from dlnode.torch._trace._recording import Recording
 from dlnode.torch._trace._tracer import Taken, Tracer
 
 _FREE_CHANGES = 8  # of outcomes in a call; each one restarts the nodes
@@ -51,7 +52,7 @@ class Branches:
     def _choose(self, failure: _Failure, batches: list[Batch]) -> Outcomes:
         """PyTorch knows best. If it agrees with the trace, then rounding or noise has decided, and the nodes do."""
         failed, text = failure.tried[-1], str(failure.error)
-        found = (self.tracer.outcomes_of(batch) for batch in batches)
+        found = (self._outcomes_of(batch) for batch in batches)
         other = next((each for each in found if contradicts(each, failed)), None) or after_failure(failed, text)
         if other is None:
             if FAILED_GUARD not in text or len(failure.tried) > 1:
@@ -63,6 +64,14 @@ class Branches:
             self.tracer.outcomes |= {each: outcome for each, outcome in other.items() if each in failed}
         self.tracer.experience.say_once(f"{name} has another outcome at a batch, for which the nodes restart")
         return other
+
+    def _outcomes_of(self, batch: Batch) -> Outcomes:
+        """Return those that the tensors give now. An error of the step is that of the eager loop."""
+        tracer = self.tracer
+        tracer.follow_source()
+        with tracer.unguarded(), tracer.calling(batch, tracer.snapshot, tracer.counters):
+            with Recording(replace(tracer.subject, pooling=None), batch).trying() as recording:
+                return recording.conditions.outcomes
 
     def _require_progress(self, failure: _Failure, other: Outcomes, name: str) -> None:
         is_tried = any(not contradicts(other, earlier) for earlier in failure.tried)

@@ -5,24 +5,55 @@ deep network cannot hide an error of the update, or be taken for one.
 """
 
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import torch
 
-from dlnode._graph._check import GRADIENT, Outcome, Reference
+from dlnode._graph._check import DISTURBANCE, DISTURBED_PAIRS, GRADIENT, Outcome, Reference
 from dlnode._graph._functions import Builder, Value
-from dlnode._graph._state import Arrays, Entry
+from dlnode._graph._state import Entry
 from dlnode._refusals import TranslationError
 from dlnode._run._probe import run_step
 from dlnode.torch._nests import map_leaves
+from dlnode.torch._trace._batches import tensor_of
 from dlnode.torch._trace._recording import Recording
 from dlnode.torch._trace._steps import Trace
 from dlnode.torch._trace._tensors import dtype_of
 
+DISTURBANCES = [(seed, sign) for seed in range(1, DISTURBED_PAIRS + 1) for sign in (1, -1)]
 
-class Check:
+_FOLDED = 4093  # values that are kept of a larger tensor; a prime, so that no axis adds up to a constant
+
+
+def folded(x: Any) -> Any:
+    """Return a few sums of the elements of a tensor or an array. They differ about as much as all elements do."""
+    if isinstance(x, torch.Tensor):
+        flat = x.detach().reshape(-1)
+    else:
+        flat = tensor_of(np.ravel(x) if np.result_type(x) == np.float32 else np.array(x, "float64").ravel())
+    if len(flat) <= _FOLDED:
+        return flat.to(torch.float64, copy=True).numpy()
+    whole = len(flat) // _FOLDED * _FOLDED
+    sums = flat[:whole].view(-1, _FOLDED).sum(0).double()
+    sums[: len(flat) - whole] += flat[whole:]
+    return sums.numpy()
+
+
+def disturb(recording: Recording, seed: int, sign: int) -> None:
+    """Change the weights that a recording has read by a few units in the last place. Its `undo` puts them back."""
+    generator, before = torch.Generator().manual_seed(seed), recording.before
+    for outside in recording.recorder.outside.values():
+        weight = outside.alias.data
+        is_weight = weight.dtype == torch.float32 and before.path_of(outside.tensor) not in before.optimizer_paths
+        if is_weight and 0 not in weight.stride():
+            change = torch.empty_like(weight).uniform_(-2, 2, generator=generator).mul_(sign * DISTURBANCE)
+            weight.add_(change.mul_(weight.nan_to_num(0, 0, 0)) if weight.any() else change)
+
+
+class Check(Reference):
     """It must be made right after the recording, while the tensors have the values that the step has left."""
 
     def __init__(self, recording: Recording, trace: Trace) -> None:
@@ -36,27 +67,26 @@ class Check:
             GRADIENT + names[path] if mark in self.present and (path := trace.before.path_of(p)) in names else ""
             for p, mark, _ in recording.optimizers.gradients
         ]
-        self.before = {name: v.stored(recording.starts.get(v)) for v, name in self.names.items()}
-        self.outcome = self._outcome(recording)
+        before = {name: folded(v.stored(recording.starts.get(v))) for v, name in self.names.items()}
+        super().__init__(self.layout.entries[: len(self.names)], before, lambda _: outcome)
+        outcome = self._outcome(recording)
 
     def _outcome(self, recording: Recording) -> Outcome:
         state = dict(self.before)
         for variable in self.step.writes:
-            state[self.names[variable]] = np.array(variable.stored(variable.tensor_in(recording.after)))
+            state[self.names[variable]] = folded(variable.stored(variable.tensor_in(recording.after)))
         leaves: list[Any] = []
         map_leaves(leaves.append, recording.returned)
         pairs = enumerate(zip(leaves, self.trace.results))
-        logs = {f"result {i}": x.detach().double().numpy() for i, (x, one) in pairs if one and one.echo is None}
+        logs = {f"result {i}": folded(x.double()) for i, (x, one) in pairs if one and one.echo is None}
         for name, (_, _, real) in zip(self.gradients, recording.optimizers.gradients):
             if name:
-                logs[name] = logs[name] + real.numpy() if name in logs else real.numpy()
+                logs[name] = logs.get(name, 0) + folded(real)
         return Outcome(state, logs)
 
-    def run(self, directory: Path) -> None:
+    def run_check(self, directory: Path) -> None:
         """Raise TranslationError if they differ."""
-        entries = self.layout.entries[: len(self.names)]
-        reference = Reference(entries, self.before, self._in_pytorch)
-        if what := reference.disagreement(self._in_program(directory)):
+        if what := self.disagreement(self._in_program(directory)):
             cause = f"the check on the first batch: {what} from that in PyTorch {torch.__version__}"
             raise TranslationError(f"{self.recording.line_of('')}: {cause}")
 
@@ -71,7 +101,8 @@ class Check:
                 reals[mark] = real
 
         layout, given = self.step.own_layout(), {}
-        state = self.before | {layout.entries[-1].name: np.zeros(1, "float32")}
+        state = {name: variable.stored(recording.starts.get(variable)) for variable, name in self.names.items()}
+        state[layout.entries[-1].name] = np.zeros(1, "float32")
         for value in filter(self.present.__contains__, reals):
             given[value], name = len(layout.entries), f"given/{len(given)}"
             layout.entries.append(Entry(name, "weight", value.dtype, value.shape, None, "", False))
@@ -80,22 +111,16 @@ class Check:
         numbers = [recording.number_values[value] for value in self.trace.numbers]
         arrays = self.step.arrays(recording.batch, numbers, 0, [0, 0, 0])
         with tempfile.TemporaryDirectory(dir=directory) as scratch:
-            stepped = run_step(Path(scratch) / "check", file, layout.entries, state, arrays)
+            stepped = run_step(Path(scratch) / "check", file, layout.entries, state, arrays, folded)
         return Outcome(self.before | stepped.state, stepped.logs)
 
-    def _in_pytorch(self, before: Arrays) -> Outcome:
-        """Repeat the step from another state. Only a suspect result needs this."""
-        if before is self.before:
-            return self.outcome
+    def disturbed_outcomes(self) -> Iterator[Outcome]:
+        """Repeat the recording from other states. Only a suspect result needs this."""
         first = self.recording
-        first.undo()
-        for variable in self.step.reads:
-            if (tensor := variable.tensor_in(first.before)) is not None:
-                tensor.data = variable.from_stored(np.array(before[self.names[variable]])).to(tensor.dtype)
-        again = Recording(first.subject, first.batch)
-        try:
-            again.run()
-            return self._outcome(again)
-        finally:
-            again.undo()
+        for seed, sign in DISTURBANCES:
             first.undo()
+            disturb(first, seed, sign)
+            with Recording(first.subject, first.batch, first.conditions.outcomes).trying() as again:
+                outcome = self._outcome(again)
+            first.undo()
+            yield outcome

@@ -32,8 +32,8 @@ class StandIn(torch.Tensor):
         assert self.formulas, "only a number may depend on the nodes"
         return type(self.formulas.plain[self.input])
 
-    @property  # type: ignore[misc]
-    def __class__(self) -> type:  # type: ignore[override]
+    @property
+    def __class__(self) -> type:
         return type(self) if is_called_by_tensor_code() else self.plain_type()
 
     def __array_function__(self, function: Any, kinds: Any, args: Any, options: Any) -> Any:

@@ -46,7 +46,7 @@ class Number(StandIn):
         return hash(self.tolist())
 
     def __bool__(self) -> bool:
-        return torch.Tensor.__bool__(self if self.dtype == torch.bool else self != 0)
+        return bool(torch.Tensor.__bool__(self if self.dtype == torch.bool else self != 0))
 
     def __format__(self, specification: str) -> str:
         return format(self.as_subclass(torch.Tensor), specification)

@@ -12,33 +12,20 @@ from typing import Any
 import numpy as np
 import torch
 
-from dlnode._graph._check import DISTURBANCE, DISTURBED_PAIRS, GRADIENT, Outcome, Reference
+from dlnode._graph._check import GRADIENT, Outcome, Reference
 from dlnode._graph._state import Arrays, Entry
 from dlnode._patching import intercepted
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace import _encoders
+from dlnode.torch._trace._check import DISTURBANCES, disturb, folded
 from dlnode.torch._trace._numbers import PLAIN
 from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._recording import Recording
 from dlnode.torch._trace._tensors import HALVES, key_of
 
-_FOLDED = 4093  # values that are kept of a larger tensor; a prime, so that no axis adds up to a constant
 _SMALL = 1 << 16  # elements of a tensor that is compared even if the recording has not touched it
-
-
-def folded(x: Any) -> Any:
-    """Return a few sums of the elements of a tensor or an array. They differ about as much as all elements do."""
-    if not isinstance(x, torch.Tensor):
-        x = torch.from_numpy(np.array(x, "float64")) if np.size(x) <= _SMALL else torch.from_numpy(np.asarray(x))
-    flat = x.detach().reshape(-1)
-    if len(flat) <= _FOLDED:
-        return flat.to(torch.float64, copy=True).numpy()
-    whole = len(flat) // _FOLDED * _FOLDED
-    sums = flat[:whole].view(-1, _FOLDED).sum(0).double()
-    sums[: len(flat) - whole] += flat[whole:]
-    return sums.numpy()
 
 
 class PlainCall(Reference):
@@ -77,9 +64,7 @@ class PlainCall(Reference):
 
     def disturbed_outcomes(self) -> Iterator[Outcome]:
         """Other random numbers count as a disturbance too, since a replacement may draw in another order."""
-        for seed in range(1, DISTURBED_PAIRS + 1):
-            for sign in 1, -1:
-                yield self._call(seed, sign)
+        return (self._call(seed, sign) for seed, sign in DISTURBANCES)
 
     @_private.ignoring_subclasses()
     def _undo(self) -> None:
@@ -95,7 +80,8 @@ class PlainCall(Reference):
         with contextlib.ExitStack() as stack:
             stack.enter_context(recording.generators.restoring())
             if sign:
-                self._disturb(seed, sign)
+                disturb(recording, seed, sign)
+                self._seed(2 * seed + (sign > 0))
             if recording.has_halves:
                 stack.enter_context(_private.in_float32(HALVES))
             if recording.subject.cards:
@@ -108,15 +94,10 @@ class PlainCall(Reference):
             return Outcome(self.outcome.state | outcome.state, self.outcome.logs | outcome.logs)
         return outcome
 
-    def _disturb(self, seed: int, sign: int) -> None:
-        generator = torch.Generator().manual_seed(seed)
-        for each in self.recording.recorder.outside.values():
-            if each.alias.is_floating_point() and each.alias.numel() > 1 and 0 not in each.alias.stride():
-                change = torch.empty_like(each.alias).uniform_(-2, 2, generator=generator) * (sign * DISTURBANCE)
-                each.alias.data.add_(change.mul_(each.alias.nan_to_num(0, 0, 0)) if each.alias.any() else change)
+    def _seed(self, seed: int) -> None:
         for generator in torch.default_generator, *self.recording.before.all(torch.Generator):
             if generator.device.type == "cpu":
-                generator.manual_seed(2 * seed + (sign > 0))
+                generator.manual_seed(seed)
 
     @_private.ignoring_subclasses()
     def _outcome(self, returned: Any, snapshot: Snapshot) -> Outcome:
@@ -164,9 +145,5 @@ def compare(recording: Recording, prepared: PlainCall | None = None) -> None:
         (prepared or PlainCall(recording)).run_check()
         return
     recording.undo()
-    alone = Recording(dataclasses.replace(recording.subject, pooling=None), recording.batch)
-    try:
-        alone.run()
+    with Recording(dataclasses.replace(recording.subject, pooling=None), recording.batch).trying() as alone:
         PlainCall(alone).run_check()
-    finally:
-        alone.undo()

@@ -36,7 +36,7 @@ _LARGE_ARRAY = 1 << 24  # bytes up to which an array of NumPy is compared before
 _SMALL_ARRAY = 1 << 14  # bytes up to which it is compared for each batch
 _SMALL_SET = 1 << 10  # members, likewise
 
-_IN_C = ctypes.Array, ctypes.Structure, ctypes.c_int.__base__  # as in a multiprocessing.Value
+_IN_C: Any = ctypes.Array, ctypes.Structure, ctypes.c_int.__base__  # as in a multiprocessing.Value
 _SEQUENCES = list, collections.deque
 _INDEXED = tuple, *_SEQUENCES
 _USUAL_LEAVES = {bool, int, float, str, type(None)}
@@ -179,7 +179,7 @@ def has_tensor_rates(scheduler: Any) -> bool:
 def is_small(thing: Any) -> bool:
     """Report whether the contents of an array or a set are a place."""
     if isinstance(thing, np.ndarray):
-        return thing.nbytes <= _SMALL_ARRAY and thing.dtype != object
+        return bool(thing.nbytes <= _SMALL_ARRAY and thing.dtype != object)
     return len(thing) <= _SMALL_SET if isinstance(thing, set) else ctypes.sizeof(thing) <= _SMALL_ARRAY
 
 

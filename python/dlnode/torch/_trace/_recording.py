@@ -72,6 +72,7 @@ class Recording:
         self.before = subject.snapshot()
         self.variables.learn_kernels(self.before)
         self.recorder = Recorder(self.variables.stored_order)
+        self.recorder.copy_of = functools.partial(self.variables.copy_of, snapshot=self.before)
         self.graph = self.recorder.graph
         self.generators = Generators(self.graph, self.recorder.key, self.before.all(torch.Generator))
         self.recorder.generators, self.observer = self.generators, Observer(self.generators.see)
@@ -115,6 +116,15 @@ class Recording:
                     outside.tensor.data = outside.alias
                 if not torch.equal(outside.alias, outside.before):
                     outside.alias.copy_(outside.before)
+
+    @contextlib.contextmanager
+    def trying(self) -> Iterator[Recording]:
+        """Call the step, and undo that after the block."""
+        try:
+            self.run()
+            yield self
+        finally:
+            self.undo()
 
     def run(self) -> None:
         parameters = [x for x in self.before.tensors.values() if x.requires_grad and x.is_leaf]
@@ -350,6 +360,7 @@ class Recording:
             writes=writes,
             tensors=used_tensors,
             arrays={index: value for index, value in arrays.items() if value in matter},
+            changed_tensors=[index for index in self.changed_tensors if index < len(self.batch.leaves)],
             batch_numbers=self._numbers,
             numbers=[value for value in numbers if value in used],
             generators=self.generators.uses(used, self.before.path_of),
@@ -438,7 +449,7 @@ class Recording:
         """Remove the effects that only keep a free number in another place, and return their places."""
         inputs = (pair for phase in self.phases for pair in phase.inputs.items())
         free = {values[0]: path for path, values in inputs if path in self.subject.free and len(values) == 1}
-        copies = {}
+        copies: dict[str, str] = {}
         for phase in self.phases:
             copies |= {path: free[x] for path, x in phase.effects.items() if isinstance(x, Value) and x in free}
             phase.effects = {path: effect for path, effect in phase.effects.items() if path not in copies}

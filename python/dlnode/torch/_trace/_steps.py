@@ -105,6 +105,7 @@ class Trace:
     writes: dict[Variable, Value]
     tensors: dict[int, Value]  # by their indices in the batch
     arrays: dict[int, Value]  # likewise, those for which Python has arrays: of the batch, or from formulas
+    changed_tensors: list[int]  # the indices of those of the batch to which it writes
     batch_numbers: list[Value]
     numbers: list[Value]  # those of the batch, of all phases and of their formulas that the nodes need
     generators: list[Use]
@@ -186,7 +187,8 @@ class Trace:
         """Return a trace that does nothing in the state after this one."""
         parts = {each.name: getattr(self, each.name) for each in fields(self)}
         empty: dict[str, Any] = {name: type(x)() for name, x in parts.items() if type(x) in (list, dict, set)}
-        return replace(self, **empty | {"results": [None]}, samples=0, returned=None, before=self.after)
+        empty.update(results=[None], samples=0, returned=None, before=self.after)
+        return replace(self, **empty)
 
     def result(self, batch: Batch, own: Sequence[float], common: Sequence[float]) -> Any:
         """Return what the step returns for a batch, given the values that the nodes have reported."""

@@ -62,6 +62,7 @@ class Experience:
     plain: collections.Counter[str] = field(default_factory=collections.Counter)  # the plain calls for each digest
     results: int = 0  # that all loops have got
     next_audit: int = _FIRST_AUDIT  # the number of those after which the step is traced again
+    written_batches: weakref.WeakKeyDictionary[Any, set[Any]] = field(default_factory=weakref.WeakKeyDictionary)
     warned: set[str] = field(default_factory=set)
     has_advised: bool = False  # on the speed of the source
 
@@ -86,7 +87,7 @@ class Position(NamedTuple):
     counters: dict[Variable, Any]
 
 
-class _Origin(NamedTuple):
+class Origin(NamedTuple):
     """All beside the batch and the position that has shaped a trace."""
 
     subject: Subject
@@ -117,17 +118,18 @@ class Taken:
 
 
 class Tracer:
-    """`touching` is called before a trace uses the user's tensors. With `cards`, the step may use CUDA."""
+    """`unguarded` surrounds each use of the user's tensors. With `cards`, the step may use CUDA."""
 
     def __init__(
         self,
         step: Callable[[Any], Any],
         pooling: Pooling | None,
         experience: Experience,
-        touching: Callable[[], None],
+        unguarded: Callable[[], contextlib.AbstractContextManager[None]],
         cards: Cards | None = None,
     ) -> None:
-        self.subject, self.experience, self.touching = Subject(step, pooling, Variables(), cards), experience, touching
+        self.subject = Subject(step, pooling, Variables(), cards)
+        self.experience, self.unguarded = experience, unguarded
         self.subject.variables.is_pooled = bool(pooling)
         self.of_batches: set[Variable] = set()  # those that a trace has given values of its batch or of its noise
         self.variables = self.subject.variables
@@ -138,12 +140,11 @@ class Tracer:
         self.seconds = 0.0  # that the traces have taken
         self.read: set[Variable] = set()
         self.overwritten: set[Variable] = set()
-        self.changes_batches = False  # whether the step writes to the tensors that it gets
 
         self.counters: dict[Variable, Any] = {}  # the scalar variables whose values Python knows
         self.outcomes: dict[str, bool] = {}  # the usual one of each condition that the nodes test
 
-        self._origins = weakref.WeakKeyDictionary[Trace, _Origin]()
+        self.origins = weakref.WeakKeyDictionary[Trace, Origin]()
         self._widenings: list[Moment] = []  # before each trace that has read places which no earlier one has
         self._wanted: Outcomes = {}  # for the batch that is being taken
         self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by form
@@ -352,30 +353,32 @@ class Tracer:
 
     # New traces
 
-    @without_collections()
     def _record(self, batch: Batch) -> tuple[Trace, _Inputs]:
-        began = time.monotonic()
         self._misses = self._misses + 1 if batch.form in self._cached else 0
         require(self._misses <= _MOST_MISSES, self._cause)
-        self.touching()
-        self._set_counters(self.counters)
         watched = len(self.watch.places)
-        with self._on_cpu(batch):
-            recording, trace = self._new_trace(batch)
-        self.snapshot = recording.before
-        if self.traces and len(self.watch.places) > watched:
-            self._widenings.append(self.moment())
-        inputs = self._replay(trace, batch, is_new=True)
-        assert inputs, "a new trace holds for its own batch"
-        self._remember(recording, trace)
-        self.seconds += time.monotonic() - began
+        with self.unguarded():
+            with self.calling(batch, self.snapshot, self.counters):
+                recording, trace = self._new_trace(batch)
+            self.snapshot = recording.before
+            if self.traces and len(self.watch.places) > watched:
+                self._widenings.append(self.moment())
+            inputs = self._replay(trace, batch, is_new=True)
+            assert inputs, "a new trace holds for its own batch"
+            self._remember(recording, trace)
         return trace, inputs
 
-    def _on_cpu(self, batch: Batch) -> contextlib.AbstractContextManager[None]:
-        if not self.subject.cards:
-            return contextlib.nullcontext()
-        tensors = [*self.subject.snapshot().tensors.values(), *self._placeholders.values()]
-        return self.subject.cards.on_cpu(tensors, batch.cards)
+    @contextlib.contextmanager
+    def calling(self, batch: Batch, snapshot: Snapshot, counters: dict[Variable, Any]) -> Iterator[None]:
+        """Surround calls of the step. Python must have the state of a snapshot, and its tensors must be unguarded."""
+        began, cards = time.monotonic(), self.subject.cards
+        self.variables.prepare(snapshot, counters)
+        with without_collections(), contextlib.ExitStack() as stack:
+            if cards:
+                tensors = [*self.subject.snapshot().tensors.values(), *self._placeholders.values()]
+                stack.enter_context(cards.on_cpu(tensors, batch.cards))
+            yield
+        self.seconds += time.monotonic() - began
 
     def _new_trace(self, batch: Batch) -> tuple[Recording, Trace]:
         """Call the step, and leave Python as it was before."""
@@ -388,7 +391,7 @@ class Tracer:
                 recording.run()
             trace = recording.trace(unknown)
             subject = replace(self.subject, free=set(self.subject.free))
-            self._origins[trace] = _Origin(subject, unknown, recording.conditions.outcomes)
+            self.origins[trace] = Origin(subject, unknown, recording.conditions.outcomes)
             self._admit(recording, trace)
             self._check(recording, trace)
             self._share_placeholders(trace)
@@ -409,8 +412,9 @@ class Tracer:
         needs_plain_call = experience.plain[trace.digest] < _PLAIN_CALLS and recording.is_repeatable
         plain = _plain.PlainCall(recording) if needs_plain_call and not self.subject.pooling else None
         if not origins <= experience.checked and not recording.conditions.is_overridden:
-            Check(recording, trace).run(experience.directory())
+            Check(recording, trace).run_check(experience.directory())
             experience.checked |= origins
+        recording.optimizers.gradients.clear()  # the plain call needs their memory
         if needs_plain_call:
             _plain.compare(recording, plain)
             experience.plain[trace.digest] += 1
@@ -426,13 +430,6 @@ class Tracer:
                 is_changed = True
         if is_changed:
             trace.after = self.subject.snapshot()
-
-    def _set_counters(self, counters: dict[Variable, Any]) -> None:
-        """Give the tensors the values that the nodes will have, so that the step takes the same branches."""
-        with torch.inference_mode():
-            for variable, value in counters.items():
-                if variable in self.variables.written and (tensor := variable.tensor_in(self.snapshot)) is not None:
-                    tensor.data.fill_(value.item())
 
     def _admit(self, recording: Recording, trace: Trace) -> None:
         """Take over what a trace has found, unless it must be refused."""
@@ -455,7 +452,6 @@ class Tracer:
         self.overwritten |= trace.overwritten
         sources, varying = recording.graph.sources, BATCH | RANDOM | NUMBER
         self.of_batches |= {variable for variable, value in trace.writes.items() if sources[value] & varying}
-        self.changes_batches |= bool(recording.changed_tensors)
         self.variables.written |= trace.writes.keys()
         self.variables.require_apart(trace.after, self.read)
 
@@ -489,48 +485,6 @@ class Tracer:
         self._cached[form] = cached[-_MOST_TRACES:]
         if len(self._cached) > _MOST_TRACES:
             del self._cached[next(iter(self._cached))]
-
-    # Traces that the nodes do not get
-
-    @contextlib.contextmanager
-    def _trying(self, subject: Subject, batch: Batch, outcomes: Outcomes) -> Iterator[Recording]:
-        """Call the step, and undo that after the block."""
-        began = time.monotonic()
-        with without_collections(), self._on_cpu(batch):
-            recording = Recording(subject, batch, outcomes)
-            try:
-                recording.run()
-                yield recording
-            finally:
-                recording.undo()
-        self.seconds += time.monotonic() - began
-
-    def retrace(self, taken: Taken, free: Collection[str] = ()) -> Trace:
-        """Trace a batch again as its trace was made, perhaps with further numbers free. No tensor's value matters."""
-        origin, present, snapshot = self._origins[taken.trace], self.moment(), self.snapshot
-        subject = replace(origin.subject, free=origin.subject.free.union(free))
-        self.touching()
-        try:
-            taken.start.moment.restore()
-            self.snapshot = taken.start.moment.watch.snapshot
-            self.move_to(taken.trace.before)
-            self._set_counters(taken.start.counters)
-            with self._trying(subject, taken.batch, origin.outcomes) as recording:
-                trace = recording.trace(origin.unknown)
-                if not free and recording.is_repeatable:
-                    _plain.compare(recording)
-            return trace
-        finally:
-            self.snapshot = snapshot
-            present.restore()
-
-    def outcomes_of(self, batch: Batch) -> Outcomes:
-        """Return those that the tensors give now. An error of the step is that of the eager loop."""
-        self.follow_source()
-        self.touching()
-        self._set_counters(self.counters)
-        with self._trying(replace(self.subject, pooling=None), batch, {}) as recording:
-            return recording.conditions.outcomes
 
 
 def _fit(values: list[Value], numbers: list[Any]) -> bool:

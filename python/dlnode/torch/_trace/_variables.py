@@ -1,6 +1,7 @@
 """The tensors that the steps of a call read and write, each known by the path of its place."""
 
 import collections
+import gc
 from typing import Any
 
 import torch
@@ -10,7 +11,10 @@ from dlnode.torch import _private
 from dlnode.torch._rules._images import kernel_order
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Variable
-from dlnode.torch._trace._tensors import dtype_of
+from dlnode.torch._trace._tensors import dtype_of, key_of
+
+_LARGE_TENSOR = 1 << 16  # elements
+_LARGE_STATE = 1 << 27  # bytes
 
 
 class Variables:
@@ -59,6 +63,36 @@ class Variables:
             self._optimized = snapshot, {id(parameter) for group in groups for parameter in group["params"]}
         return not self.is_pooled or id(tensor) in self._optimized[1]
 
+    def prepare(self, snapshot: Snapshot, counters: dict[Variable, Any]) -> None:
+        """Give the counters the values that the nodes will have, so that a call of the step takes the same branches.
+
+        The values of other tensors do not matter. A large one gets that of its variable, so `copy_of` needs no memory.
+        """
+        with _private.ignoring_subclasses(), torch.inference_mode():
+            if sum(x.numel() * x.element_size() for x in snapshot.tensors.values() if _is_large(x)) > _LARGE_STATE:
+                gc.collect()  # earlier recordings hold copies, in cycles of references
+            for variable in self.written:
+                if (tensor := variable.tensor_in(snapshot)) is None:
+                    continue
+                if variable in counters:
+                    tensor.data.fill_(counters[variable].item())
+                elif _is_large(tensor) and variable.value is not None and 0 not in tensor.stride():
+                    tensor.data.copy_(variable.value)
+
+    def copy_of(self, tensor: torch.Tensor, snapshot: Snapshot) -> torch.Tensor:
+        """Return a copy that must not be changed. It is the value of a variable, if that is equal."""
+        if _is_large(tensor):
+            variable = self.all.get((snapshot.first_paths.get(key_of(tensor)), dtype_of(tensor), tuple(tensor.shape)))
+            value = variable and variable.value
+            if value is not None and value.dtype == tensor.dtype and torch.equal(value, tensor):
+                return value
+        return tensor.clone()
+
+    def forget_values(self) -> None:
+        """Free their memory, once the user's tensors have them."""
+        for variable in self.all.values():
+            variable.value = None
+
     def add_unnamed(self, tensor: torch.Tensor) -> str:
         """Return the path of a tensor to which there has been none."""
         self.unnamed.append(tensor)
@@ -77,3 +111,7 @@ class Variables:
             if one in self.written and other in read and first <= end and start <= last:
                 remedy = "Give one of them its own memory with clone"
                 raise TranslationError(f"the step changes {one.path}, whose memory {other.path} shares. {remedy}")
+
+
+def _is_large(tensor: torch.Tensor) -> bool:
+    return not torch.nn.parameter.is_lazy(tensor) and tensor.numel() > _LARGE_TENSOR

@@ -185,6 +185,10 @@ class Moment:
             self._numbers = [pair for pair in self._numbers if pair[0].path not in watch.snapshot.free]
         return self._watch
 
+    @property
+    def numbers(self) -> dict[str, Any]:
+        return {place.path: value for place, value in self._numbers}
+
     def restore(self, present: Watch | None = None) -> None:
         """`present` describes the state now, if that is known."""
         if self.watch is not present:
