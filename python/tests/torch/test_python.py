@@ -116,6 +116,17 @@ def test_the_check_finds_a_wrong_replacement(machines: int, monkeypatch: Any) ->
     assert_same(own.state, before, tolerance=0)
 
 
+def test_the_check_leaves_frozen_weights_as_they_are(monkeypatch: Any) -> None:
+    """A replacement that draws other numbers makes the check disturb the weights."""
+    seed()
+    own, frozen = trainer(), torch.randn(6)
+    wanted = frozen.clone()
+    monkeypatch.setitem(COMPOSITES, functional.dropout, lambda x, **_: x * (torch.rand(x.T.shape).T > 0.5) * 2)
+    with Cluster() as cluster:
+        list(cluster.train(lambda batch: own.step((functional.dropout(batch[0] * frozen), batch[1])), batches()))
+    assert torch.equal(frozen, wanted)
+
+
 def test_the_check_finds_a_test_of_a_type() -> None:
     with pytest.raises(TranslationError, match="plain call"), Cluster() as cluster:
         next(cluster.evaluate(lambda pair: pair[1].sum() * (type(pair[0]) is int), enumerate(torch.ones(3, 2))))

@@ -64,7 +64,10 @@ class PlainCall(Reference):
 
     def disturbed_outcomes(self) -> Iterator[Outcome]:
         """Other random numbers count as a disturbance too, since a replacement may draw in another order."""
-        return (self._call(seed, sign) for seed, sign in DISTURBANCES)
+        for seed, sign in DISTURBANCES:
+            outcome = self._call(seed, sign)
+            self._undo()  # also the weights that the step only reads
+            yield outcome
 
     @_private.ignoring_subclasses()
     def _undo(self) -> None:
