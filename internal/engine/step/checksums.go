@@ -49,6 +49,9 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 	small = crc32.Update(small, castagnoli, []byte(s.Next))
 	small = crc32.Update(small, castagnoli, tensors.Bytes([]report.Number{s.Stopping.Best}))
 	small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{uint64(s.Stopping.BestEpoch), uint64(s.Stopping.Wait), uint64(s.Stopping.Stopped), uint64(len(s.best))}))
+	if s.Absent > 0 {
+		small = crc32.Update(small, castagnoli, tensors.Bytes([]uint64{s.Absent}))
+	}
 	if s.BaseIsBest {
 		small = crc32.Update(small, castagnoli, []byte{1})
 	}

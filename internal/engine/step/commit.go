@@ -49,6 +49,7 @@ func (t *Task) update(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel
 	}
 	s.Samples += vd.Count
 	s.Step += steps
+	s.Absent += t.absentBatches(a)
 	if EndsEpoch(t, a) {
 		t.endEpochs(s)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
+	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/nn"
 )
 
@@ -50,7 +51,15 @@ func (pooledBatches) locate(t *Task, arrived int) (place, unitSamples int) {
 
 // updatesBefore returns the age of the optimizer of layers at a state, by which Adam corrects its moments.
 func (t *Task) updatesBefore(s *State) uint64 {
-	return (s.Inherited + s.Step) / uint64(t.scheme.batches())
+	return (s.Inherited + s.Step + s.Absent) / uint64(t.scheme.batches())
+}
+
+// absentBatches returns what an update adds to Meta.Absent. A program has the age of its optimizers in its own state.
+func (t *Task) absentBatches(a *Attempt) uint64 {
+	if t.Program != nil || t.scheme.shareOfUpdate(t, a) == 1 || numerics.GuessedPooling.In(t.Job.Numerics) {
+		return 0
+	}
+	return uint64(t.scheme.batches()) - Steps(t, a)
 }
 
 // mostInMicrobatch returns the most samples of any microbatch. A program takes a pooled batch whole, whatever its size.
@@ -64,7 +73,8 @@ func (t *Task) rateFactor(s *State) float64 {
 	if b.RateFactor == 0 {
 		return 1
 	}
-	progress := min(1, float64(t.updatesBefore(s)+1)/float64(max(1, b.RateWarmup)))
+	updates := (s.Inherited + s.Step) / uint64(t.scheme.batches()) // so the warm-up has a length in batches
+	progress := min(1, float64(updates+1)/float64(max(1, b.RateWarmup)))
 	return 1 + float64((b.RateFactor-1)*progress)
 }
 

@@ -203,15 +203,22 @@ func TestEachVariableOfAPooledStepHasARuleOrIsRefused(t *testing.T) {
 			change: func(b builder, old, _ program.Value) program.Value {
 				return b.Apply(program.Add, b.Apply(program.Add, old, old), b.Full(b.Shape(old), 1))
 			}},
-		"a value of the batch is averaged": {variable: movingMeanAt, want: float64(x[0]+x[40]+x[80]+x[120]) / 4,
+		"a value of the batch is that of the last": {variable: movingMeanAt, want: float64(x[120]),
 			change: func(b builder, _, x program.Value) program.Value { return b.Apply(program.Abs, firstRow(b, x)) }},
-		"a moving mean is averaged": {variable: movingMeanAt, want: float64(x[0]+x[40]+x[80]+x[120]) / 10,
+		"a moving mean keeps its pace": {variable: movingMeanAt, want: float64(x[0]+x[40]+x[80]+x[120]) / 4 * 15 / 16,
 			change: func(b builder, old, x program.Value) program.Value {
-				return b.Apply(program.Divide, b.Apply(program.Add, old, firstRow(b, x)), b.Full(b.Shape(old), 2))
+				sum := b.Apply(program.Add, old, b.Reduce(program.Add, b.Slice(x, 0, 0, 1), 0))
+				return b.Apply(program.Divide, sum, b.Full(b.Shape(old), 2))
 			}},
-		"a queue": {variable: movingMeanAt, refusal: "weight/0 cannot be pooled, because it keeps values of the batch",
+		"a queue sees each batch": {variable: movingMeanAt, want: float64(x[120]),
 			change: func(b builder, old, x program.Value) program.Value {
 				return b.Concatenate(0, b.Slice(firstRow(b, x), 0, 0, 1), b.Slice(old, 0, 0, 4))
+			}},
+		"the state of a recurrent layer": {variable: movingMeanAt, refusal: "weight/0 cannot be pooled, because each",
+			change: func(b builder, old, x program.Value) program.Value {
+				axes := &program.DotAxes{LeftSum: []int{1}, RightSum: []int{0}}
+				product := b.Op(program.Op{Code: program.Dot, Args: []program.Value{x, old}, Dot: axes})
+				return b.Broadcast(b.Reshape(b.Slice(product, 0, 0, 1)), b.Shape(old).Dims)
 			}},
 		"a metric that is no sum sees each batch": {variable: totalAt,
 			want: float64(x[0]/8 + x[40]/4 + x[80]/2 + x[120]),

@@ -110,7 +110,7 @@ func optimizerSteps(snap *checkpoint.Snapshot) (uint64, error) {
 	if err := json.Unmarshal(snap.Meta, &m); err != nil {
 		return 0, fmt.Errorf("meta.json: %w", err)
 	}
-	return m.Inherited + snap.Step, nil
+	return m.Inherited + snap.Step + m.Absent, nil
 }
 
 // ForkStart returns the initial state of a forked run, or nil if the run was not forked. It is stored with the run's checkpoints, so that

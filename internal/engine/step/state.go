@@ -94,6 +94,9 @@ type Meta struct {
 	Periods     []report.Period `json:"periods,omitempty"`
 	PeriodStart *PeriodStart    `json:"period_start,omitempty"` // nil before the first period is scored
 
+	// Absent counts the batches that the short updates of pooled layers have lacked: see updatesBefore.
+	Absent uint64 `json:"absent_batches,omitzero"`
+
 	Feed FeedPosition `json:"feed,omitzero"` // omitted until a batch of a feed is consumed
 
 	Failure string `json:"failure,omitempty"` // the error in the last update of a program, with which the run ends
