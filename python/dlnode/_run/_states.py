@@ -8,6 +8,7 @@ import contextlib
 import io
 import json
 import math
+import os
 import shutil
 from pathlib import Path
 
@@ -27,6 +28,7 @@ class States:
     def __init__(self, run: Path, history: History, placement: Placement) -> None:
         self.run, self.history = run, history
         self._flags = ["--device=auto"] if placement.may_use_cards and not placement.is_remote else []
+        self._owner = os.getpid()  # a fork leaves the files to that process
         self.directory = run / "states"
         self.base: Path | None = None  # None for the initial state
         self.base_step = 0
@@ -69,6 +71,8 @@ class States:
 
     def keep_checkpoint(self, latest_step: float = math.inf, most_batches: float = math.inf) -> None:
         """Make the newest checkpoint up to a step, and up to a place in the feed, the base if that is newer."""
+        if os.getpid() != self._owner:
+            return
         for path, meta in _checkpoints.newest_first(self.run):
             batches = meta.get("feed", {}).get("batches", 0)
             if meta["step"] > latest_step or batches > most_batches:
@@ -145,7 +149,7 @@ class States:
 
     def close(self) -> None:
         self.end_process()
-        if not self.cut:
+        if not self.cut and os.getpid() == self._owner:
             _remove(self.directory)
 
 

@@ -104,6 +104,7 @@ class Jobs:
         self._has_started = False
         self._code = ""  # as in the Identity of the running call
         self._stopped: Run | None = None  # the latest with a call that the loop has left, perhaps by an error
+        self._ended: Form | None = None  # of the latest run that has ended
         self.shelf = None if workspace.is_private else Shelf(workspace)
         self.lag = Lag(self._need_state)
         _interrupted.remove_useless(workspace)
@@ -131,7 +132,7 @@ class Jobs:
     def _end(self, keeps_call: bool) -> None:
         """Stop the nodes, and delete their run. With `keeps_call`, it stays if it has a call that can be resumed."""
         if nodes := self.nodes:
-            self.nodes = None
+            self.nodes, self._ended = None, nodes.form
             nodes.close()
             if keeps_call and _interrupted.has_call(nodes.run):
                 _interrupted.stop_machines(nodes.run)
@@ -416,6 +417,9 @@ class Jobs:
 
     def _add_run(self, demand: Demand) -> tuple[Run, Form]:
         plan, pooled, main = self._plan(demand), self.options.machines, demand.main
+        if not demand.is_training and (ended := self._ended) and ended.part and demand.size <= ended.largest:
+            # The last bits of the results must not depend on whether the nodes of that run are still up.
+            plan = plan | {"batch": plan["batch"] | {"microbatch": min(ended.part, demand.size)}}
         slots = [Slot.of(variable) for variable in demand.variables]
         arrays = main.arrays(demand.example.batch, demand.example.numbers, 0, [0, 0, 0])
         sample_bytes = max(1, sum(array.nbytes for array in arrays) // demand.size)

@@ -73,6 +73,7 @@ class Journal:
         self.chain = [head.identity.key]  # a hash of the call up to each batch
         self.is_resumable = False
         self._synced_at = time.monotonic()
+        self._owner = os.getpid()  # a fork leaves the files to that process
 
     @property
     def epoch(self) -> int:
@@ -162,7 +163,7 @@ class Journal:
     def end(self) -> None:
         """Let no script resume the call."""
         self.is_resumable = False
-        if self.directory:
+        if self.directory and os.getpid() == self._owner:
             (self.directory / HEAD).unlink(missing_ok=True)
 
 
