@@ -93,11 +93,12 @@ class Shelf:
 
     def find(self, identity: Identity, same_data: bool) -> tuple[list[Candidate], bool]:
         """Return the calls that may stand for a new one, and whether another would if its state had been kept."""
-        pairs = ((call, identity.find_in(call.head.identity)) for call in self._calls.values())
+        calls = (call for call in self._calls.values() if call.path not in _spent)
+        pairs = ((call, identity.find_in(call.head.identity)) for call in calls)
         alike = [Candidate(call, indices) for call, indices in pairs if indices is not None and call.path.exists()]
         found = [one for one in alike if one.call.head.identity.first_data == identity.first_data]
         if same_data and identity.is_training and not found:
-            found = [one for one in alike if one.call not in self._own and one.call.path not in _spent]
+            found = [one for one in alike if one.call not in self._own]
         found = [one for one in found if not (one.call.path / _DOUBTED).exists()]
         usable = [one for one in found if not identity.is_training or self._leads_to_state(one.call)]
         return usable, bool(found) and not usable
@@ -114,6 +115,12 @@ class Shelf:
                 pending += (one for one in later if not (one.path / _DOUBTED).exists())
                 seen.update(later)
         return False
+
+    def _predecessors(self, call: Finished) -> set[Finished]:
+        found: set[Finished] = set()
+        while (earlier := self._calls.get(call.end.follows)) and earlier not in found:
+            found.add(call := earlier)
+        return found
 
     def _successors(self) -> dict[str, list[Finished]]:
         successors: dict[str, list[Finished]] = {}
@@ -214,8 +221,12 @@ class Shelf:
             if self._own:
                 say(f"the finished calls are kept in {self.directory}, so a repeated script does not train them again")
         else:
-            _spent.update(dict.fromkeys((call.path for call in self._own), os.getpid()))
-            if any(call.path not in _spent and call.path.exists() for call in self._calls.values()):
+            others = {
+                call for call in self._calls.values() if call.path not in _spent and call.path.exists()
+            } - self._own
+            shared = {earlier for call in others for earlier in self._predecessors(call)}
+            _spent.update(dict.fromkeys((call.path for call in self._own - shared), os.getpid()))
+            if others:
                 say(f"{self.directory} also has calls of another script, or of an earlier version. You may delete them")
 
 
