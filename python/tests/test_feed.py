@@ -310,10 +310,12 @@ def test_machines_follows_a_dataset_that_its_hook_changes() -> None:
 
 
 def test_the_advice_names_the_source_or_the_link() -> None:
+    shapes, writer = {b"short", b"long"}, SimpleNamespace(bytes=10, image_bytes=9)
+
     def advice(waited: float, reading: float, copying: float = 0, tracing: float = 0, is_full: bool = False) -> str:
         feeder: Any = SimpleNamespace(samples=1000, seconds=reading, last_step=None, has_been_full=is_full)
-        feeder.has_lacked_space = False
-        feeder.position, feeder.tracing_seconds, feeder.programs = _blocks.Position(), tracing, {b"step"}
+        feeder.has_lacked_space, feeder.writer = False, writer
+        feeder.position, feeder.tracing_seconds, feeder.programs = _blocks.Position(), tracing, shapes
         pace, texts = _pace.Pace(feeder, True, REMEDIES), []
         for turn in range(3):  # the nodes had waited for an hour before this process began
             feed = {"samples": 1000 * turn, "seconds": 2 * turn, "waited_seconds": 3600 + waited * turn}
@@ -329,6 +331,11 @@ def test_the_advice_names_the_source_or_the_link() -> None:
     assert "Python traces a step for each new shape" in advice(8, 0.1, tracing=10)
     assert "a faster disk" in advice(8, 1, copying=1, is_full=True)
     assert "speed up its callbacks" in advice(8, 1, copying=1)
+    assert "256 levels" in advice(8, 6, copying=8)
+    writer.image_bytes = 0
+    assert "256 levels" not in advice(8, 6, copying=8)
+    shapes.pop()
+    assert "shape" not in advice(8, 0.1, tracing=10)
 
 
 def test_a_wait_for_a_lost_node_gives_no_advice() -> None:

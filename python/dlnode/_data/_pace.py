@@ -3,6 +3,7 @@
 from collections.abc import Sized
 from typing import NamedTuple, Protocol
 
+from dlnode._data._blocks import Writer
 from dlnode._json import Json
 
 _LEAST_SECONDS = 5  # of training and waiting, before the rates mean something
@@ -21,6 +22,9 @@ class Feeder(Protocol):
 
     @property
     def programs(self) -> Sized: ...
+
+    @property
+    def writer(self) -> Writer | None: ...
 
     @property
     def has_lacked_space(self) -> bool: ...
@@ -72,18 +76,20 @@ class Pace:
     def _cause(self, delivered: float, is_copying: bool) -> str:
         """`is_copying` says that the nodes mostly wait for batches that Python has written already."""
         feeder = self.feeder
-        if feeder.tracing_seconds > feeder.seconds and feeder.samples < 2 * delivered * feeder.tracing_seconds:
+        is_tracing = feeder.tracing_seconds > feeder.seconds and feeder.samples < 2 * delivered * feeder.tracing_seconds
+        if is_tracing and len(feeder.programs) > 1:
             cost = f"{feeder.tracing_seconds:,.0f} s for {len(feeder.programs)} shapes so far"
             return f"Python traces a step for each new shape of a batch ({cost}). Fewer shapes shorten that time"
         read = feeder.samples / feeder.seconds
         if read < (_NEARLY if is_copying else 2) * delivered:
             return f"Python reads {read:,.0f}. {self.remedies.for_reading}"
+        has_floats = feeder.writer and 2 * feeder.writer.image_bytes > feeder.writer.bytes  # mostly images of these
         if is_copying and self.is_remote:
-            remedy = "Run Python closer to the machines, or yield pixels of at most 256 levels, which take a byte each"
-            return f"the link from Python carries {delivered:,.0f}. {remedy}"
+            other = ", or yield pixels of at most 256 levels, which take a byte each" if has_floats else ""
+            return f"the link from Python carries {delivered:,.0f}. Run Python closer to the machines{other}"
         if is_copying:
-            remedy = f"Yield uint8 images and {self.remedies.for_scaling}, or free some CPU cores"
-            return f"they read and verify {delivered:,.0f}. {remedy}"
+            other = f", or yield uint8 images and {self.remedies.for_scaling}" if has_floats else ""
+            return f"they read and verify {delivered:,.0f}. Free some CPU cores{other}"
         if feeder.last_step is not None:
             return f"get {delivered:,.0f}, since the feed waits for the callbacks for batches. Use larger batches"
         rates = f"get {delivered:,.0f}, although Python reads {read:,.0f}"

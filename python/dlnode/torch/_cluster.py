@@ -158,7 +158,7 @@ class _Session:
         finally:
             lag.wire.arm()
         if self.jobs.shelf:
-            call.objects.tripwire.outer = lag.wire
+            call.objects.tripwire.outer, lag.wire.turn = lag.wire, call.objects.tripwire.turn
             lag.begin_call(lambda: call.tracer.traces)
         return call
 

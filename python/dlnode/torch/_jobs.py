@@ -80,9 +80,8 @@ class Demand:
     def identity(self, plan: Json, code: str) -> Identity:
         """Return that by which a repeated script recognizes this call."""
         paths, values = [v.path for v in self.variables], [self.digests.get(v) for v in self.variables]
-        key = hash_of_json(
-            [values, self.main.computation, self.first.batches[0].settings, plan.get("batch"), plan.get("sync")]
-        )
+        steps, settings = [self.main.computation, self.first.steps[0].computation], self.first.batches[0].settings
+        key = hash_of_json([values, steps, settings, plan.get("batch"), plan.get("sync")])
         return Identity(key, this_tracer(), code, paths, values, hash_of_tensors(self.first), self.is_training)
 
 

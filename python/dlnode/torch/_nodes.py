@@ -300,6 +300,7 @@ class Nodes:
         state = self.states.after(step)
         values = {variable: self._read(state, variable) for variable in variables}
         if self._is_stopped and self.on_end is not _ignore:
+            self.has_trained = True
             self.on_end(self._outcome(end, True, values, state))
         return values
 

@@ -213,6 +213,20 @@ def test_a_model_that_lags_cannot_be_used_after_an_error(tmp_path: Path) -> None
         model.state_dict()
 
 
+def test_an_error_of_the_source_loses_nothing(tmp_path: Path, trained: Any) -> None:
+    def failing(epoch: int, numbered: Any) -> Iterator[Any]:
+        yield from numbered[: 4 if epoch == 3 else None]
+        if epoch == 3:
+            raise Interruption
+
+    wanted = Script().run(None)
+    with pytest.raises(Interruption):
+        Script(source=failing).run(tmp_path)
+    trained()
+    assert_same(Script().run(tmp_path), wanted, tolerance=0)
+    assert trained() == BATCHES - 4
+
+
 def test_an_edited_step_does_not_resume_an_interrupted_call(tmp_path: Path) -> None:
     Script().interrupt(tmp_path, 1, 5)
     with pytest.raises(ValueError, match="at batch 3, the interrupted call .* had a step that computes something else"):

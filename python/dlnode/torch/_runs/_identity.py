@@ -85,7 +85,7 @@ def _description(thing: Any) -> Any:
 class Identity:
     """That of a call at its start."""
 
-    key: str  # a hash of the values, of the main program, of the first settings and of the plan
+    key: str  # a hash of the values, of the main and the first program, of the first settings and of the plan
     tracer: str
     code: str  # a hash of the user's code, and of the options that affect the model
     paths: list[str]  # of its variables

@@ -15,6 +15,7 @@ from typing import Any
 import torch
 
 from dlnode.torch import _private
+from dlnode.torch._lost import Lost
 from dlnode.torch._runs._journal import DamageError
 from dlnode.torch._runs._slots import Content, State, digest_of
 from dlnode.torch._trace._reach import Snapshot
@@ -143,7 +144,7 @@ class Lag:
         is_exposed = not set(self.never_lagging(self._written)).issuperset(self._replaced & self._written)
         suspects: list[torch.Tensor] = []
         for variable in self._written:
-            if (tensor := variable.tensor_in(snapshot)) is None:
+            if (tensor := variable.tensor_in(snapshot)) is None or isinstance(tensor, Lost):
                 continue
             if variable in self.variables:
                 self._tensors[id(tensor)] = tensor, self.variables[variable]
