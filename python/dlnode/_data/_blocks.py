@@ -137,7 +137,7 @@ class Writer:
             batches = list(_encoding.decode(path.read_bytes(), self.layout.widths))
             names = {batch.program for batch in batches if batch.program}
             return batches if all(hash_of([self._program_path(name).read_bytes()]) == name for name in names) else []
-        except FileNotFoundError, ValueError:  # a power failure has truncated it, or has lost its program
+        except (FileNotFoundError, ValueError):  # a power failure has truncated it, or has lost its program
             return []
 
     def _continue(self, batches: list[_encoding.Entry]) -> bool:

@@ -40,7 +40,7 @@ def newest_first(run: Path) -> Iterator[tuple[Path, Json]]:
     for path in sorted(run.glob("checkpoints/*/[0-9]*/meta.json"), key=lambda path: path.parent.name, reverse=True):
         try:
             yield path.parent, meta(path.parent)
-        except FileNotFoundError, ValueError:
+        except (FileNotFoundError, ValueError):
             continue
 
 
@@ -50,7 +50,7 @@ def is_intact(checkpoint: Path) -> bool:
         stored = [file for file in manifest(checkpoint)["files"] if (checkpoint / file["name"]).exists()]
         has_parts = weights(checkpoint).exists() and (checkpoint / "state.safetensors").exists()
         return has_parts and all(sha256(checkpoint / file["name"]) == file["sha256"] for file in stored)
-    except OSError, ValueError, KeyError, TypeError:
+    except (OSError, ValueError, KeyError, TypeError):
         return False
 
 

@@ -54,7 +54,7 @@ class States:
         _remove(self.directory)
 
     def find_base(self) -> None:
-        """Take the base that a process has left which did not close its states, unless that is damaged."""
+        """Take the base that a process has left which did not close its states, unless that is corrupt."""
         found = max(self.directory.glob("base/**/meta.json"), default=None)
         if found and _checkpoints.is_intact(found.parent):
             self._note_base(found.parent)
@@ -84,7 +84,7 @@ class States:
             try:
                 for source in {path, start} if start.exists() else {path}:
                     shutil.copytree(source, new / source.name, copy_function=link_or_copy)
-            except FileNotFoundError, shutil.Error:  # it was just pruned, so a newer one exists
+            except (FileNotFoundError, shutil.Error):  # it was just pruned, so a newer one exists
                 continue
             if _checkpoints.is_intact(new / path.name):
                 self._set_base(new / path.name)

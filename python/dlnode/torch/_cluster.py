@@ -14,7 +14,7 @@ from dlnode._run._options import Options
 from dlnode._run._workspace import Workspace
 from dlnode.torch._call import Call
 from dlnode.torch._cuda._stand_ins import standing_in
-from dlnode.torch._jobs import Jobs
+from dlnode.torch._jobs import Jobs, OtherRulesError
 from dlnode.torch._runs._finished import uncaught_error
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._tracer import Experience
@@ -108,6 +108,15 @@ class Cluster(Options):
         return self._results(self._session, begin)
 
     def _results(self, session: _Session, begin: Callable[[], Call]) -> Iterator[Any]:
+        generator = torch.get_rng_state()
+        with contextlib.suppress(OtherRulesError):  # which comes before the first result
+            yield from self._results_of_call(session, begin)
+            return
+        torch.set_rng_state(generator)
+        session.unstarted += 1
+        yield from self._results_of_call(session, begin)
+
+    def _results_of_call(self, session: _Session, begin: Callable[[], Call]) -> Iterator[Any]:
         call = begin()
         if call.is_training:
             self.model_sha256 = ""
@@ -145,16 +154,16 @@ class _Session:
         """Whether this process has started it. A fork leaves the nodes and all files to that process."""
         return os.getpid() == self._owner
 
-    def begin(self, step: Callable[[Any], Any], *arguments: Any) -> Call:
+    def begin(self, step: Callable[[Any], Any], batches: Any, axis: int, is_training: bool) -> Call:
         if self._is_closed:
             raise ValueError("the cluster was closed before the results of its call were read. Read them within `with`")
         self.unstarted -= 1
         self._end_call()
-        self.jobs.begin_call(step)
+        self.jobs.begin_call(step, is_training)
         lag = self.jobs.lag
         lag.wire.disarm()
         try:
-            call = self._call = Call(self.jobs, self.experience, step, *arguments)
+            call = self._call = Call(self.jobs, self.experience, step, batches, axis, is_training)
         finally:
             lag.wire.arm()
         if self.jobs.shelf:
@@ -203,7 +212,7 @@ class _Session:
         self.close(uncaught_error())
 
     def close(self, error: BaseException | None) -> None:
-        """After an error, keep all by which a restarted script can go on."""
+        """After an error, keep all by which a restarted script can continue."""
         self._is_closed = True
         if not self.is_own:
             return

@@ -35,20 +35,27 @@ from dlnode.torch._nodes import Nodes, Outcome
 from dlnode.torch._runs import _interrupted
 from dlnode.torch._runs._finished import Candidate, End, Shelf
 from dlnode.torch._runs._identity import Identity, hash_of_code, hash_of_json, hash_of_tensors, this_tracer
-from dlnode.torch._runs._journal import DamageError, Head, Journal
+from dlnode.torch._runs._journal import CorruptError, Head, Journal
 from dlnode.torch._runs._lag import Lag
 from dlnode.torch._runs._old_journal import COMPARED_UPDATES, OldJournal
 from dlnode.torch._runs._replay import Replay
 from dlnode.torch._runs._slots import Form, Slot, State, digests_of
+from dlnode.torch._trace._changes import refusal
 from dlnode.torch._trace._steps import FILLER, MOST_LOGS, Layout, Step, Variable, idle_program
 from dlnode.torch._updates import Update
 
-__all__ = ["Demand", "Jobs", "digests_of"]
+__all__ = ["Demand", "Jobs", "OtherRulesError", "digests_of"]
 
 _LEAST_ROOM = 16  # for results, so that most steps of `evaluate` fit the run of a `train`
 _EVALUATED_BYTES, _EVALUATED_SAMPLES = 32 << 20, 1024  # of the batches for which a run has room, likewise
 _CONSTANT_BYTES = 1 << 20  # of the tensors that `evaluate` reads beside those of the run, and that its program can have
 _HISTORY_VALUES = 200_000  # that the state of a run may collect, since it keeps the last results of each call
+
+_OLD_TRACER = "785c273"  # stands for this one, while it follows the rules of that release
+
+
+class OtherRulesError(Exception):
+    """A call was traced by the old rules of `machines=`, but is not the interrupted one. It must begin again."""
 
 
 class Demand:
@@ -100,7 +107,7 @@ class Jobs:
         self._largest = self._room = 0  # that an earlier call has needed
         self._said: set[str] = set()
         self._explained: set[Path] = set()  # the interrupted runs of which the user knows why they do not resume
-        self._has_started = False
+        self._has_started = self._has_trained = False
         self._code = ""  # as in the Identity of the running call
         self._stopped: Run | None = None  # the latest with a call that the loop has left, perhaps by an error
         self._ended: Form | None = None  # of the latest run that has ended
@@ -108,8 +115,13 @@ class Jobs:
         self.lag = Lag(self._need_state)
         _interrupted.remove_useless(workspace)
 
-    def begin_call(self, step: Callable[[Any], Any]) -> None:
+    def begin_call(self, step: Callable[[Any], Any], is_training: bool) -> None:
+        """The first training call is traced by the old rules of `machines=`, if it may have to resume by these."""
         options = self.options
+        if self.pooling:
+            runs = _interrupted.left_runs(self.workspace) if is_training and not self._has_trained else ()
+            self.pooling = Pooling(options.machines, any(_interrupted.is_old(run, options.machines) for run in runs))
+        self._has_trained |= is_training
         self._code = hash_of_json([hash_of_code(step), options.machines, options.link, options.microbatch])
 
     def close(self, error: BaseException | None) -> None:
@@ -159,13 +171,20 @@ class Jobs:
             v: content.digest for v, content in self.lag.variables.items() if v in demand.digests and content.digest
         }
         identity = demand.identity(self._plan(demand) if demand.is_training else {}, self._code)
+        has_old_rules = bool(self.pooling and self.pooling.is_guessing)
+        identity.tracer = _OLD_TRACER if has_old_rules else identity.tracer
         if self._is_asleep and not self.lag:
             self._end(keeps_call=False)
-        finished = self._finished(identity)
+        finished = [] if has_old_rules else self._finished(identity)
         if not (demand.is_training and self._resume(demand, identity, tries_old=not finished)):
+            if has_old_rules and not demand.first.first:
+                raise OtherRulesError
+            remedy = "Train on the remaining batches in another call"
+            fits = not has_old_rules or self.nodes and self._places(self.nodes, demand)
+            require(fits, f"the resumed call of an earlier release cannot take batch {demand.first.first}. {remedy}")
             self._begin(demand, identity, finished, seed)
         assert self.nodes, "they have begun the epoch"
-        self.nodes.code = self._code
+        self.nodes.code, self.nodes.tracer = self._code, identity.tracer
         if self.shelf:
             self.nodes.on_end = functools.partial(self._keep, self.shelf, self.nodes.journal, demand.variables)
         return self.nodes
@@ -176,7 +195,7 @@ class Jobs:
         if nodes and places is None and nodes.has_trained and not nodes.has_died:
             self.lag.use("the next call needs another run")
         elif self.lag and not finished:
-            self.lag.use("the script goes on with a call that it has not finished before")
+            self.lag.use("the script continues with a call that it has not finished before")
         elif nodes and places and self.lag and not self._spares_lagging(nodes, places, demand):
             self.lag.use("the next call needs the room of an earlier one")
         is_repeated = bool(finished) and (demand.is_training or places is None or self._is_asleep)
@@ -227,10 +246,7 @@ class Jobs:
         try:
             plan = plan_step(directory, step.alone(pooling.batches), *flags)
         except TranslationError as error:
-            cause = error.parts[0].rpartition(": ")[2]
-            for index, variable in enumerate(step.variables):
-                cause = cause.replace(f" v/{index} ", f" {variable.path} ")
-            raise TranslationError(f"machines=: {cause}. Remove machines=") from None
+            raise refusal(step, error) from None
         description = pooling.describe(plan, (isinstance(optimizer, torch.optim.SGD) for optimizer in optimizers))
         return plan | {"notes": [description, *plan["notes"]]}
 
@@ -241,12 +257,15 @@ class Jobs:
 
     # The run whose nodes are up
 
+    def _has_rules_of(self, form: Form) -> bool:
+        return not self.pooling or self.pooling.is_guessing == form.is_old
+
     def _places(self, nodes: Nodes, demand: Demand) -> dict[Variable, int] | None:
         """Return the slot of each variable, or None if the run cannot take the call."""
         form = nodes.form
         if not nodes.is_idle or demand.room > form.room or demand.size > form.largest:
             return None
-        if demand.is_training and form.numerics != self._numerics(demand):
+        if demand.is_training and (form.numerics != self._numerics(demand) or not self._has_rules_of(form)):
             return None
         free, places = dict(enumerate(form.slots)), {}
         for wants_path in True, False:  # among equal values, such as zeros, the same path gives the same program
@@ -313,7 +332,7 @@ class Jobs:
                         return True
                 elif self._resume_in(run, demand, identity):
                     return True
-            except DamageError as error:
+            except CorruptError as error:
                 if run in self.workspace.runs or _interrupted.take(self.workspace, run):
                     say(f"{error}, so its interrupted call restarts")
                     _interrupted.remove(self.workspace, run)
@@ -324,7 +343,9 @@ class Jobs:
             head = Head.read(run.path)
         except FileNotFoundError:  # another script has just finished it
             return False
-        if (indices := identity.find_in(head.identity)) is None:
+        if (indices := identity.find_in(head.identity)) is None or not self._has_rules_of(
+            _interrupted.form_of(run, head)
+        ):
             return False
         found = zip(demand.variables, (None if index is None else head.places[index] for index in indices))
         places = {variable: place for variable, place in found if place is not None}
@@ -336,7 +357,7 @@ class Jobs:
         if not demand.written <= places.keys() or not _interrupted.take(self.workspace, run):
             return False
         journal = Journal.read(run.path, head)
-        nodes = Nodes(run, _interrupted.verified_form(run, journal), self.options)
+        nodes = Nodes(run, _interrupted.verified_form(run, head), self.options)
         _interrupted.recover(nodes, journal)
         if self.lag:
             self.lag.use("the script resumes its interrupted call")
@@ -354,7 +375,9 @@ class Jobs:
         places, form = old.places(demand.variables), old.form
         has_slots = all(place is not None or v not in demand.written for v, place in zip(demand.variables, places))
         fits = form.pooled == self.options.machines and demand.size <= form.size and demand.room <= form.room
-        if not has_slots or not fits or not old.agrees_with(self._first_results(demand, identity, old), self._room):
+        if not has_slots or not fits or not self._has_rules_of(form):
+            return False
+        if not old.agrees_with(self._first_results(demand, identity, old), self._room):
             return False
         if not _interrupted.take(self.workspace, old.run):
             return False

@@ -24,7 +24,7 @@ from dlnode._run._history import History
 from dlnode._run._options import Options
 from dlnode._run._states import States
 from dlnode._run._workspace import Run
-from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json, short_hash, this_tracer
+from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json, short_hash
 from dlnode.torch._runs._journal import Journal
 from dlnode.torch._runs._slots import Form, Slot, State, digests_of, note_digests
 from dlnode.torch._trace._steps import Layout, Step, Variable, idle_program
@@ -57,7 +57,7 @@ class Nodes:
         self.digests: list[str | None] = [None] * len(form.slots)  # of the values that the nodes have
         self.on_progress: Callable[[Json], None] = _ignore
         self.on_end: Callable[[Outcome], None] = _ignore  # is called before the journal ends
-        self.code = ""  # as in the Identity of the running call
+        self.code = self.tracer = ""  # as in the Identity of the running call
         self.has_trained = False  # whether an epoch has changed its state
         self.sent = 0
         self.shown = 0  # the batches whose state the user's code may ask for; no earlier one is needed
@@ -131,7 +131,7 @@ class Nodes:
             program, computation = self._program(step)
             batch, numbers = self._divided(arrays, step.samples, program), arrays[len(step.trace.tensors) :]
             data, settings = short_hash(batch.part_hashes), short_hash(repr(taken.settings).encode())
-            mark = Mark(data, self.form.part, encode_numbers(numbers), settings, computation, this_tracer(), flags)
+            mark = Mark(data, self.form.part, encode_numbers(numbers), settings, computation, self.tracer, flags)
             self._append(Fed(batch, mark))
             self.sent += 1
         if is_last and is_training and self.writer.position.epoch == self.journal.epoch:
@@ -274,10 +274,10 @@ class Nodes:
         return values
 
     def _verified(self, offered: Path, step: int) -> Path:
-        """Return the state of an epoch. If that is damaged, this machine computes it again."""
+        """Return the state of an epoch. If that is corrupt, this machine computes it again."""
         if _checkpoints.is_intact(offered):
             return offered
-        say(f"{offered} is damaged, so this machine computes that state again")
+        say(f"{offered} is corrupt, so this machine computes that state again")
         shutil.rmtree(offered)
         self.states.keep_checkpoint(step)
         return self.states.after(step)

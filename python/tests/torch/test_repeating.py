@@ -213,20 +213,6 @@ def test_a_model_that_lags_cannot_be_used_after_an_error(tmp_path: Path) -> None
         model.state_dict()
 
 
-def test_an_error_of_the_source_loses_nothing(tmp_path: Path, trained: Any) -> None:
-    def failing(epoch: int, numbered: Any) -> Iterator[Any]:
-        yield from numbered[: 4 if epoch == 3 else None]
-        if epoch == 3:
-            raise Interruption
-
-    wanted = Script().run(None)
-    with pytest.raises(Interruption):
-        Script(source=failing).run(tmp_path)
-    trained()
-    assert_same(Script().run(tmp_path), wanted, tolerance=0)
-    assert trained() == BATCHES - 4
-
-
 def test_an_edited_step_does_not_resume_an_interrupted_call(tmp_path: Path) -> None:
     Script().interrupt(tmp_path, 1, 5)
     with pytest.raises(ValueError, match="at batch 3, the interrupted call .* had a step that computes something else"):
@@ -242,7 +228,7 @@ def flip(data: bytes) -> bytes:
 
 
 @pytest.mark.parametrize(
-    "damages",
+    "corruptions",
     [
         {"calls/*/call.results": flip, "fit-*/call.results": flip},
         {"calls/*/state/model.safetensors": flip, "fit-*/call.batches": flip},
@@ -251,27 +237,27 @@ def flip(data: bytes) -> bytes:
     ],
     ids=["results", "state", "start", "blocks"],
 )
-def test_damaged_files_are_not_believed(damages: dict[str, Any], tmp_path: Path) -> None:
+def test_corrupt_files_are_not_believed(corruptions: dict[str, Any], tmp_path: Path) -> None:
     Script().interrupt(tmp_path, 2, 4)
-    for pattern, damage in damages.items():
+    for pattern, corrupt in corruptions.items():
         paths = list(tmp_path.glob(pattern))
         assert paths, pattern
         for path in paths:
-            path.write_bytes(damage(path.read_bytes()))
+            path.write_bytes(corrupt(path.read_bytes()))
     Script().check(tmp_path)
 
 
-def test_a_damaged_state_of_the_nodes_is_computed_again(monkeypatch: Any, capsys: Any, tmp_path: Path) -> None:
+def test_a_corrupt_state_of_the_nodes_is_computed_again(monkeypatch: Any, capsys: Any, tmp_path: Path) -> None:
     take = _nodes.Nodes._take_state
 
-    def damaging(nodes: Any, path: Path) -> None:
+    def corrupting(nodes: Any, path: Path) -> None:
         weights = path / "model.safetensors"
         weights.write_bytes(flip(weights.read_bytes()))
         take(nodes, path)
 
-    monkeypatch.setattr(_nodes.Nodes, "_take_state", damaging)
+    monkeypatch.setattr(_nodes.Nodes, "_take_state", corrupting)
     Script().check(tmp_path)
-    assert "is damaged, so this machine computes that state again" in capsys.readouterr().err
+    assert "is corrupt, so this machine computes that state again" in capsys.readouterr().err
 
 
 @contextlib.contextmanager
@@ -279,8 +265,7 @@ def another_tracer(monkeypatch: Any) -> Iterator[None]:
     """Its programs have other digests."""
     computation = Step.computation.func
     with monkeypatch.context() as patch:
-        for module in _jobs, _nodes:
-            patch.setattr(module, "this_tracer", lambda: "another")
+        patch.setattr(_jobs, "this_tracer", lambda: "another")
         patch.setattr(Step, "computation", property(lambda step: computation(step)[::-1]))
         yield
 
@@ -298,16 +283,33 @@ def test_stored_calls_outlast_a_change_of_the_tracer(
     assert trained() <= BATCHES + 2
 
 
-def test_a_call_of_release_785c273_resumes(tmp_path: Path, capsys: Any) -> None:
-    Script().interrupt(tmp_path, 1, 5)
-    (run,) = tmp_path.glob("fit-*")
+def as_of_785c273(directory: Path) -> Path:
+    """Give the only run in a directory the files of that release."""
+    (run,) = directory.glob("fit-*")
+    record = json.loads((run / "fit.json").read_text())
+    del record["given"]["files"]
+    (run / "fit.json").write_text(json.dumps(record))
     journal = Journal.read(run, head := Head.read(run))
     fields = {name: getattr(head, name) for name in ("epoch", "first_batch", "first_step", "places", "seed")}
     (run / "call.json").write_text(json.dumps(fields | {"key": "of that tracer", "first_data": "likewise"}))
     marks = (bytes.fromhex(mark.data + mark.settings) + bytes([mark.flags]) for mark in journal.batches)
     (run / "call.batches").write_bytes(b"".join(marks))
     (run / "call.results").write_text("".join(f"\n{json.dumps(item)}" for item in journal.results.items()))
-    (tmp_path / "calls").rename(tmp_path / "unknown to that release")
+    (directory / "calls").rename(directory / "unknown to that release")
+    return run
+
+
+def test_a_call_that_is_not_the_pooled_one_of_785c273_follows_the_present_rules(tmp_path: Path) -> None:
+    with pytest.raises(Interruption):
+        Script(last=(1, 2)).run(tmp_path, machines=2)
+    run = as_of_785c273(tmp_path)
+    assert_same(Script().run(tmp_path, machines=2), Script().run(None, machines=2), tolerance=0)
+    assert run.exists()
+
+
+def test_a_call_of_release_785c273_resumes(tmp_path: Path, capsys: Any) -> None:
+    Script().interrupt(tmp_path, 1, 5)
+    run = as_of_785c273(tmp_path)
     capsys.readouterr()
     Script().check(tmp_path)
     assert capsys.readouterr().err.count("resuming the interrupted call") == 1

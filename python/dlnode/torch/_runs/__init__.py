@@ -1,4 +1,4 @@
-"""Lets a repeated script go on where the earlier one has ended, by what that has left in `dir`.
+"""Lets a repeated script continue where the earlier one has ended, by what that has left in `dir`.
 
     fit-1/     a run, which is kept while it has an interrupted call
     calls/     the finished calls, until the script succeeds

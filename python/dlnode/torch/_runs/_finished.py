@@ -25,7 +25,7 @@ from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._run._workspace import Workspace, link_or_copy
 from dlnode.torch._runs._identity import Identity
-from dlnode.torch._runs._journal import DamageError, Head, Journal, read_checked, write_checked
+from dlnode.torch._runs._journal import CorruptError, Head, Journal, read_checked, write_checked
 from dlnode.torch._runs._slots import Slot, State, files_of
 
 MOST_STATES = 8  # beside the newest
@@ -84,7 +84,7 @@ class Shelf:
         for path in sorted(self.directory.glob("*")):
             try:
                 self._calls[path.name] = Finished(path, Head.read(path), End(**read_checked(path / _END)))
-            except (DamageError, FileNotFoundError) as error:
+            except (CorruptError, FileNotFoundError) as error:
                 if path.exists():  # otherwise another script has just removed it
                     say(f"{error}, so its call is computed again")
                     self._remove(path)

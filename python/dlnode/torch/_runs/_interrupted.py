@@ -11,10 +11,12 @@ from dlnode._run._child import executable
 from dlnode._run._workspace import Run, Workspace
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._runs._identity import hash_of_json
-from dlnode.torch._runs._journal import HEAD, DamageError, Journal
+from dlnode.torch._runs._journal import HEAD, CorruptError, Head, Journal
 from dlnode.torch._runs._slots import Form
 
 VERSION = 1001  # of the rules by which this front end writes and recognizes its runs; those of Keras count from 1
+
+_MANIFEST_ERRORS = FileNotFoundError, KeyError, TypeError, ValueError
 
 
 def left_runs(workspace: Workspace) -> Iterator[Run]:
@@ -77,17 +79,26 @@ def hashes_of_job(directory: Path) -> dict[str, str]:
     return {path.relative_to(directory).as_posix(): _checkpoints.sha256(path) for path in files}
 
 
-def verified_form(run: Run, journal: Journal) -> Form:
-    """Return the form of a run. Raise DamageError unless its job is as it was written."""
-    if not run.given or hash_of_json(run.given) != journal.head.form:
-        raise DamageError(f"{run.path / 'fit.json'} is damaged")
-    form = Form.from_json(run.given)
+def is_old(run: Run, pooled: int) -> bool:
+    """Report whether a run has a call of release 785c273 with a value of `machines=`."""
+    return has_call(run) and "files" not in (given := run.given or {}) and given.get("pooled") == pooled
+
+
+def form_of(run: Run, head: Head) -> Form:
+    if not run.given or hash_of_json(run.given) != head.form:
+        raise CorruptError(f"{run.path / 'fit.json'} is corrupt")
+    return Form.from_json(run.given)
+
+
+def verified_form(run: Run, head: Head) -> Form:
+    """Return the form of a run. Raise CorruptError unless its job is as it was written."""
+    form = form_of(run, head)
     for name, wanted in form.files.items():
         if not (run.path / name).is_file() or _checkpoints.sha256(run.path / name) != wanted:
-            raise DamageError(f"{run.path / name} is damaged")
+            raise CorruptError(f"{run.path / name} is corrupt")
     for state in run.path.glob("checkpoints/epoch-states/epoch-*"):
-        if not _has_manifest(state, journal.epoch):
-            raise DamageError(f"the manifest of {state} is damaged")
+        if not _has_manifest(state, head.epoch):
+            raise CorruptError(f"the manifest of {state} is corrupt")
     return form
 
 
@@ -98,20 +109,20 @@ def _has_manifest(state: Path, last_epoch: int) -> bool:
         return (
             state.name == f"epoch-{manifest['epoch']}" and manifest["epoch"] <= last_epoch and "transition" in manifest
         )
-    except FileNotFoundError, KeyError, TypeError, ValueError:
+    except _MANIFEST_ERRORS:
         return False
 
 
 def recover(nodes: Nodes, journal: Journal) -> None:
-    """Choose the state from which missing results are computed. Raise DamageError if the call cannot go on."""
+    """Choose the state from which missing results are computed. Raise CorruptError if the call cannot continue."""
     writer, states, head = nodes.writer, nodes.states, journal.head
     fed = writer.position.batches - head.first_batch - (writer.position.epoch > head.epoch)  # without its validation
     if not 0 <= fed <= len(journal.batches):
-        raise DamageError(f"{nodes.run.path} has lost the record of some batches")
+        raise CorruptError(f"{nodes.run.path} has lost the record of some batches")
     journal.forget_from(fed)
     latest_step = head.first_step + journal.known_results(nodes.form.pooled)
     if states.base_batches < writer.first_kept or states.base_step > latest_step:
         states.forget_base()
         states.keep_checkpoint(latest_step)
     if states.base_batches < writer.first_kept:
-        raise DamageError(f"{nodes.run.path} has lost some results, and the batches from which they follow")
+        raise CorruptError(f"{nodes.run.path} has lost some results, and the batches from which they follow")

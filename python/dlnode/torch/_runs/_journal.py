@@ -4,7 +4,7 @@
     call.batches   a line with the `Mark` of each batch that the feed has got
     call.results   a line with the values of each update that the nodes have reported
 
-All are JSON. The checksum of a line also covers all batches before it. So a reader can skip any line that is damaged,
+All are JSON. The checksum of a line also covers all batches before it. So a reader can skip any line that is corrupt,
 or that belongs to batches which a later process has replaced.
 """
 
@@ -27,7 +27,7 @@ HEAD, BATCHES, RESULTS = "call.json", "call.batches", "call.results"
 _SYNC_SECONDS = 2.0
 
 
-class DamageError(ValueError):
+class CorruptError(ValueError):
     """A stored file is not as it was written."""
 
 
@@ -40,7 +40,7 @@ def read_checked(path: Path) -> Json:
         fields = dict(json.loads(path.read_bytes()))
         if fields.pop("checksum", None) == hash_of_json(fields):
             return fields
-    raise DamageError(f"{path} is damaged")
+    raise CorruptError(f"{path} is corrupt")
 
 
 @dataclass

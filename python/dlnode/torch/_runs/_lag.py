@@ -16,7 +16,7 @@ import torch
 
 from dlnode.torch import _private
 from dlnode.torch._lost import Lost
-from dlnode.torch._runs._journal import DamageError
+from dlnode.torch._runs._journal import CorruptError
 from dlnode.torch._runs._slots import Content, State, digest_of
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Trace, Variable
@@ -163,7 +163,7 @@ class Lag:
     # Values
 
     def fill(self, state: State, is_verified: bool) -> None:
-        """Give all that lags its value, as far as a state has it. Raise DamageError if a value has another digest."""
+        """Give all that lags its value, as far as a state has it. Raise CorruptError if a value has another digest."""
         places, holders = state.places(), dict[Content, list[Any]]()
         self._find_sources()  # also in the traces of later epochs
         for holder, content in [*self.variables.items(), *self._tensors.values()]:
@@ -171,7 +171,7 @@ class Lag:
         for content in holders.keys() & places.keys():
             value = state.read(places[content])
             if not is_verified and digest_of(value) != content.digest:
-                raise DamageError(f"{state.path} is damaged")
+                raise CorruptError(f"{state.path} is corrupt")
             for index, holder in enumerate(holders[content]):
                 if isinstance(holder, Variable):
                     holder.value = value.clone() if index else value

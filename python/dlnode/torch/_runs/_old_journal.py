@@ -29,6 +29,7 @@ _MARK = 2 * _PART + 1
 
 COMPARED_UPDATES = 3
 _FIRST_TOLERANCE, _LATER_TOLERANCE = 2e-6, 1e-3  # the results of the first update depend on no gradient
+_QUANTIZED_TOLERANCE = 0.05  # of the later ones, since the nodes now round the gradients in another way
 
 
 class OldJournal:
@@ -64,10 +65,11 @@ class OldJournal:
         width = min(room, self.form.room)
         stored = np.array([self.results[end] for end in known]).reshape(len(known), -1, self.form.room)[..., 1:width]
         present = np.array([results[end] for end in known]).reshape(len(known), -1, room)[..., 1:width]
+        later = _QUANTIZED_TOLERANCE if self.form.numerics[1] else _LATER_TOLERANCE
         return (
             bool(np.any(stored[0] % 1))  # counts alone would say little
             and np.allclose(present[0], stored[0], _FIRST_TOLERANCE, 0, equal_nan=True)
-            and np.allclose(present, stored, _LATER_TOLERANCE, _FIRST_TOLERANCE, equal_nan=True)
+            and np.allclose(present, stored, later, _FIRST_TOLERANCE, equal_nan=True)
         )
 
     def convert(self, identity: Identity, places: list[int | None], numbers: Sequence[Any]) -> Head:
@@ -95,7 +97,7 @@ def _kept_batches(run: Path) -> dict[int, list[Any]]:
     """Return the numbers and the key of each batch that the feed still has."""
     kept = {}
     for path in _blocks.directory(run).glob("[0-9]*.block"):
-        with contextlib.suppress(ValueError):  # the writer deletes a damaged block
+        with contextlib.suppress(ValueError):  # the writer deletes a corrupt block
             for batch in _encoding.decode(path.read_bytes(), []):
                 if batch.vectors and batch.vectors[-1].dtype in ("float64", "uint64"):
                     count = 2 if batch.vectors[-1].dtype == "uint64" else 1

@@ -27,14 +27,14 @@ from dlnode._run._workspace import Run
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._runs._finished import Candidate, Finished, Shelf
 from dlnode.torch._runs._identity import Fed
-from dlnode.torch._runs._journal import DamageError, Journal
+from dlnode.torch._runs._journal import CorruptError, Journal
 from dlnode.torch._runs._lag import Lag
 from dlnode.torch._runs._slots import Content, Form, State, digest_of, note_digests
 from dlnode.torch._trace._steps import Variable
 
 _SHARE_OF_DISK = 4  # the feed takes at most the inverse of this of the free space, or else it is dropped
 
-_READ_ERRORS = FileNotFoundError, KeyError, ValueError, safetensors.SafetensorError  # of a damaged state
+_READ_ERRORS = FileNotFoundError, KeyError, ValueError, safetensors.SafetensorError  # of a corrupt state
 
 
 @dataclass
@@ -57,7 +57,7 @@ class Replay(Nodes):
         self.shelf, self.lag, self.before_launch = shelf, lag, before_launch
         self.is_asleep = True
         self._matches: list[_Match] = []
-        self._difference = "the call goes on beyond the one that has finished"
+        self._difference = "the call continues beyond the one that has finished"
         self._obstacle = ""  # why the nodes cannot wake
         self._room = shutil.disk_usage(run.path).free // _SHARE_OF_DISK
         self._passed = 0  # the calls that have trained
@@ -65,7 +65,7 @@ class Replay(Nodes):
 
     def expect(self, candidates: list[Candidate]) -> None:
         """Name the finished calls of which the running one may be a repetition."""
-        self._matches, self._difference = [], "the call goes on beyond the one that has finished"
+        self._matches, self._difference = [], "the call continues beyond the one that has finished"
         for call, indices in candidates:
             variables = {index: variable for index, variable in zip(indices, self._indices) if index is not None}
             self._matches.append(_Match(call, Journal.read(call.path, call.head), variables))
@@ -115,7 +115,7 @@ class Replay(Nodes):
                 self._failure = end, *ended.failure[1:]
                 raise ProgramError(*ended.failure[1:])
             if end <= ended.batches:
-                self._difference = f"{match.call.path} is damaged"
+                self._difference = f"{match.call.path} is corrupt"
         else:
             self._wake_within(self._difference)
         return super().values(end)
@@ -163,10 +163,10 @@ class Replay(Nodes):
             if call.has_state:
                 self.lag.fill(call.state(), is_verified=False)
         except _READ_ERRORS:
-            self._note_damaged(call)
+            self._note_corrupt(call)
 
-    def _note_damaged(self, call: Finished) -> None:
-        say(f"the state in {call.path} is damaged, so it is computed again if the script needs it")
+    def _note_corrupt(self, call: Finished) -> None:
+        say(f"the state in {call.path} is corrupt, so it is computed again if the script needs it")
         self.shelf.remove_state(call)
 
     def has_state_after(self, end: int) -> bool:
@@ -181,7 +181,7 @@ class Replay(Nodes):
             try:
                 values = _read(match.call.state(), {v: self._digests(match)[v] for v in variables})
             except _READ_ERRORS:
-                self._note_damaged(match.call)
+                self._note_corrupt(match.call)
             else:
                 self.lag.note_written(variables)
                 self.shelf.note_passed(match.call)
@@ -252,5 +252,5 @@ def _read(state: State, digests: dict[Variable, str]) -> dict[Variable, Any]:
     places = state.places()
     values = {v: state.read(places[Content(digest, v.dtype, v.shape)]) for v, digest in digests.items()}
     if any(digest_of(values[variable]) != digest for variable, digest in digests.items()):
-        raise DamageError(f"{state.path} is damaged")
+        raise CorruptError(f"{state.path} is corrupt")
     return values

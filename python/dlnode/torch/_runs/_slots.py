@@ -123,6 +123,11 @@ class Form:
         """The samples of a batch that a node takes at a time, or 0 for all."""
         return 0 if self.pooled > 1 else self.microbatch
 
+    @property
+    def is_old(self) -> bool:
+        """Whether release 785c273 has written the job."""
+        return not self.files
+
     def as_json(self) -> Json:
         return asdict(self)
 
