@@ -357,5 +357,3 @@ def test_an_error_of_the_source_loses_nothing(tmp_path: Path, trained: Any) -> N
     trained()
     assert_same(Script().run(tmp_path), wanted, tolerance=0)
     assert trained() == BATCHES - 4
-
-
