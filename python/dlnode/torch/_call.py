@@ -27,7 +27,7 @@ from dlnode.torch._lost import Lost
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._objects import Objects, Shown, Values
 from dlnode.torch._source import Source
-from dlnode.torch._trace import _audit
+from dlnode.torch._trace import _audit, _memory
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._conditions import FAILED_GUARD
 from dlnode.torch._trace._steps import Variable
@@ -116,6 +116,7 @@ class Call:
     def _epoch(self, demand: Demand) -> Generator[Any]:
         """Yield the results of the next updates, as far as one run can compute them."""
         self._require_no_changes(demand.first)
+        _memory.collect(self.tracer.snapshot)
         nodes = self._nodes = self.jobs.nodes_for(demand, self.updates.seed)
         nodes.on_progress = _Reading(self, nodes).advise
         self._written = [variable for variable in demand.variables if variable in demand.written]
@@ -220,6 +221,7 @@ class Call:
 
     def _end_epoch(self, nodes: Nodes, demand: Demand) -> None:
         self.objects.arm()
+        _memory.collect(self.tracer.snapshot)
         for variable, value in nodes.last_state(self._written).items():
             variable.value = value
         digests = demand.digests | digests_of(self._written)
@@ -244,6 +246,7 @@ class Call:
     def _rebase(self, nodes: Nodes, point: _Point) -> None:
         """Give the variables their values at a point of the running epoch."""
         if point is not self._base:
+            _memory.collect(self.tracer.snapshot)
             for variable, value in self._state_at(nodes, point).items():
                 variable.value = value
             self._base = point

@@ -65,7 +65,9 @@ def lose(tensor: torch.Tensor, path: str) -> None:
     find(tensor)
     if tensor.is_floating_point():
         with torch.inference_mode(tensor.is_inference()):
-            tensor.data = torch.full_like(tensor, torch.nan)
+            is_own = tensor.is_contiguous() and tensor.untyped_storage().nbytes() == tensor.nbytes
+            is_in_place = is_own and path.endswith(".grad")  # activations may be a tensor of the batch
+            tensor.data = tensor.data.fill_(torch.nan) if is_in_place else torch.full_like(tensor, torch.nan)
     _mark(tensor, describe(path))
 
 

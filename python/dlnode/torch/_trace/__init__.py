@@ -20,6 +20,7 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
     _steps                    a trace, and its program
     _check, _plain            compare that program with the recording, and that with a plain call of the step
     _rows, _changes           decide which batches share an update of machines=
+    _memory                   frees the copies that traces make of a large state
     _audit                    traces the step again, to find the changes that the watch has missed
 
 Keras with PyTorch's backend uses _recorder and _functions too.

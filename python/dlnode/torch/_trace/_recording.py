@@ -24,7 +24,7 @@ from dlnode.torch import _private
 from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._rules._table import BATCH, NUMBER, POOLED, RANDOM, VARIABLE
-from dlnode.torch._trace import _arrays, _formulas, _functions, _numbers, _scalers, _tables
+from dlnode.torch._trace import _arrays, _formulas, _functions, _memory, _numbers, _scalers, _tables
 from dlnode.torch._trace._arrays import NumPyArray
 from dlnode.torch._trace._batches import Batch, Opaque, clone_of, selects_trace, tensor_of
 from dlnode.torch._trace._code import Observer, Place, line_of
@@ -72,7 +72,7 @@ class Recording:
         self.before = subject.snapshot()
         self.variables.learn_kernels(self.before)
         self.recorder = Recorder(self.variables.stored_order)
-        self.recorder.copy_of = functools.partial(self.variables.copy_of, snapshot=self.before)
+        self.recorder.copy_of = self._copy_of
         self.graph = self.recorder.graph
         self.generators = Generators(self.graph, self.recorder.key, self.before.all(torch.Generator))
         self.recorder.generators, self.observer = self.generators, Observer(self.generators.see)
@@ -91,6 +91,7 @@ class Recording:
         self._tensors: list[tuple[torch.Tensor, Value, Array]] = []  # of the batch, with their first values
         self._numbers: list[Value] = []  # of the batch
         self._has_lazy_parameters = any(map(torch.nn.parameter.is_lazy, self.before.tensors.values()))
+        self._has_large_state = _memory.has_large_state(self.before)
         self._outcomes: dict[str, bool] = {}  # of the conditions that the nodes test
 
     @property
@@ -187,6 +188,11 @@ class Recording:
         return line_of(path, self.observer.codes, self.subject.step)
 
     # The inputs
+
+    def _copy_of(self, tensor: torch.Tensor) -> torch.Tensor:
+        if self._has_large_state and _memory.is_large(tensor):
+            _memory.trim()
+        return self.variables.copy_of(tensor, self.before)
 
     def _input(self, leaf: Any) -> torch.Tensor:
         if isinstance(leaf, np.ndarray):

@@ -30,7 +30,7 @@ from dlnode._run._pooling import Pooling
 from dlnode.torch import _private
 from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
-from dlnode.torch._trace import _plain
+from dlnode.torch._trace import _memory, _plain
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._check import Check
 from dlnode.torch._trace._code import users_line
@@ -372,6 +372,7 @@ class Tracer:
     def calling(self, batch: Batch, snapshot: Snapshot, counters: dict[Variable, Any]) -> Iterator[None]:
         """Surround calls of the step. Python must have the state of a snapshot, and its tensors must be unguarded."""
         began, cards = time.monotonic(), self.subject.cards
+        _memory.collect(snapshot)
         self.variables.prepare(snapshot, counters)
         with without_collections(), contextlib.ExitStack() as stack:
             if cards:
@@ -415,6 +416,7 @@ class Tracer:
             Check(recording, trace).run_check(experience.directory())
             experience.checked |= origins
         recording.optimizers.gradients.clear()  # the plain call needs their memory
+        _memory.collect(recording.after)
         if needs_plain_call:
             _plain.compare(recording, plain)
             experience.plain[trace.digest] += 1

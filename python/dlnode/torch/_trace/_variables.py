@@ -1,7 +1,6 @@
 """The tensors that the steps of a call read and write, each known by the path of its place."""
 
 import collections
-import gc
 from typing import Any
 
 import torch
@@ -9,12 +8,10 @@ import torch
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._rules._images import kernel_order
+from dlnode.torch._trace._memory import is_large
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Variable
 from dlnode.torch._trace._tensors import dtype_of, key_of
-
-_LARGE_TENSOR = 1 << 16  # elements
-_LARGE_STATE = 1 << 27  # bytes
 
 
 class Variables:
@@ -69,19 +66,17 @@ class Variables:
         The values of other tensors do not matter. A large one gets that of its variable, so `copy_of` needs no memory.
         """
         with _private.ignoring_subclasses(), torch.inference_mode():
-            if sum(x.numel() * x.element_size() for x in snapshot.tensors.values() if _is_large(x)) > _LARGE_STATE:
-                gc.collect()  # earlier recordings hold copies, in cycles of references
             for variable in self.written:
                 if (tensor := variable.tensor_in(snapshot)) is None:
                     continue
                 if variable in counters:
                     tensor.data.fill_(counters[variable].item())
-                elif _is_large(tensor) and variable.value is not None and 0 not in tensor.stride():
+                elif is_large(tensor) and variable.value is not None and 0 not in tensor.stride():
                     tensor.data.copy_(variable.value)
 
     def copy_of(self, tensor: torch.Tensor, snapshot: Snapshot) -> torch.Tensor:
         """Return a copy that must not be changed. It is the value of a variable, if that is equal."""
-        if _is_large(tensor):
+        if is_large(tensor):
             variable = self.all.get((snapshot.first_paths.get(key_of(tensor)), dtype_of(tensor), tuple(tensor.shape)))
             value = variable and variable.value
             if value is not None and value.dtype == tensor.dtype and torch.equal(value, tensor):
@@ -111,7 +106,3 @@ class Variables:
             if one in self.written and other in read and first <= end and start <= last:
                 remedy = "Give one of them its own memory with clone"
                 raise TranslationError(f"the step changes {one.path}, whose memory {other.path} shares. {remedy}")
-
-
-def _is_large(tensor: torch.Tensor) -> bool:
-    return not torch.nn.parameter.is_lazy(tensor) and tensor.numel() > _LARGE_TENSOR

@@ -1,0 +1,37 @@
+"""Keeps the copies that traces make of a large state from adding up."""
+
+import ctypes
+import gc
+import platform
+
+import torch
+
+from dlnode.torch import _private
+from dlnode.torch._trace._reach import Snapshot
+
+_LARGE_TENSOR = 1 << 16  # elements
+_LARGE_STATE = 1 << 27  # bytes
+
+_GLIBC = ctypes.CDLL(None) if platform.libc_ver()[0] == "glibc" else None
+
+
+def is_large(tensor: torch.Tensor) -> bool:
+    return not torch.nn.parameter.is_lazy(tensor) and tensor.numel() > _LARGE_TENSOR
+
+
+def has_large_state(snapshot: Snapshot) -> bool:
+    with _private.ignoring_subclasses():
+        return bool(sum(x.numel() * x.element_size() for x in snapshot.tensors.values() if is_large(x)) > _LARGE_STATE)
+
+
+def trim() -> None:
+    """The small objects of a graph land in the holes that tensors leave, so glibc cannot use these for tensors again."""
+    if _GLIBC:
+        _GLIBC.malloc_trim(0)
+
+
+def collect(snapshot: Snapshot) -> None:
+    """Free the copies of earlier recordings, which lie in cycles of references."""
+    if has_large_state(snapshot):
+        gc.collect()
+        trim()
