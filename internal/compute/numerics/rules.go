@@ -149,7 +149,7 @@ const (
 	ClippedTargets      Rule = 13 // An output activation such as `relu` may cut off standardized targets.
 
 	UnguardedGradients Rule = 13 // A gradient that is not finite ends the run, even if its traced step tests for that.
-	CoarseGrids        Rule = 14 // After a huge gradient or loss, the sums of the next steps lose bits, or are rounded to 0.
+	CoarseGrids        Rule = 14 // After a huge gradient or loss, the next sums lose bits, or are rounded to 0.
 
 	ChainedNormalization Rule = 13 // A batch normalization sums all rows in one chain, also those of large samples.
 	ChainedConvolution   Rule = 13 // A convolution sums its gradient in one chain, not in groups of samples.

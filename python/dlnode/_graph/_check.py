@@ -138,7 +138,7 @@ class Reference:
         return is_small and relative_error(disturbed.logs[name], wanted, norm(wanted)) > _NOISE
 
     def disturbed_outcomes(self) -> Iterator[Outcome]:
-        """Yield those for pairs of states with opposite changes, so that a value at a kink crosses it in one of them."""
+        """Yield those after pairs of opposite changes, so that a value at a kink crosses it in one of them."""
         generator = np.random.default_rng(0)
         names = [entry.name for entry in self.entries if entry.role in WEIGHT_ROLES and entry.dtype == "float32"]
         for _ in range(DISTURBED_PAIRS):

@@ -59,7 +59,9 @@ class Pooling:
                 f"rounded to {bits} bits, averaged, and applied with a momentum that replaces Adam's beta_1"
             )
         factors = dict.fromkeys(
-            f"{self.rate_factor(is_sgd):.3g} times the program's once its optimizer has made {self.warmup(is_sgd)} updates" for is_sgd in are_sgd
+            f"{self.rate_factor(is_sgd):.3g} times the program's "
+            f"once its optimizer has made {self.warmup(is_sgd)} updates"
+            for is_sgd in are_sgd
         )
         sentences = [
             f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",

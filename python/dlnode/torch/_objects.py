@@ -38,7 +38,7 @@ class Shown(NamedTuple):
 
 
 class Objects:
-    """`fetch` returns the values after the last result. `set_free` lets the body change numbers, if no step uses them."""
+    """`fetch` returns the values after the last result. `set_free` lets the body change numbers that no step uses."""
 
     tracer: Tracer
 
@@ -215,7 +215,7 @@ class Objects:
     # Loading
 
     def _load_last(self) -> None:
-        """Give the tensors their values after the last result, unless they have these. Those without any stay guarded."""
+        """Give the tensors their values after the last result. Those without any stay guarded."""
         if not self.is_loaded:
             self._loaded = self.fetch()
             self.load(self._loaded, self.last)

@@ -41,6 +41,26 @@ def test_functions_of_numbers_run_in_python() -> None:
     compare(program)
 
 
+def test_a_slice_may_move() -> None:
+    """By the number of the batch, by a pointer into a queue, and by a tensor of the batch. The last one is short."""
+
+    def program(cluster: Any) -> Any:
+        own, ((x, y),) = trainer(), batches(1, 156)
+        queue, pointer = torch.zeros(3, 40), torch.zeros(1, dtype=torch.long)
+
+        def step(pair: Any) -> Any:
+            i, starts = pair
+            loss = own.step((x[8 * i : 8 * i + 8], y[8 * i : 8 * i + 8]))
+            at = int(pointer)
+            queue[:, at : at + 2] = own.model[3].weight.detach()[:, starts[0] : starts[0] + 2]
+            pointer[0] = (at + 2) % 40
+            return loss
+
+        return list(cluster.train(step, enumerate(torch.arange(20).view(20, 1) % 7))), own.state, queue
+
+    compare(program)
+
+
 def test_numbers_of_the_nodes_raise_pythons_errors() -> None:
     def step(scores: torch.Tensor) -> Any:
         hits, predicted = (scores > 1).sum().item(), (scores > 0).sum().item()
@@ -229,7 +249,8 @@ def test_a_change_that_no_watch_sees_is_undone(first_audit: int, kept: int, monk
     list(map(plain.step, batches(40)[:kept]))
     seed()
     own, large = trainer(), [1.0] * 20_000
-    monkeypatch.setattr("dlnode.torch._cluster.Experience", functools.partial(_tracer.Experience, next_audit=first_audit))
+    experience = functools.partial(_tracer.Experience, next_audit=first_audit)
+    monkeypatch.setattr("dlnode.torch._cluster.Experience", experience)
 
     def step(batch: Any) -> Any:
         return own.step((batch[0] * large[7], batch[1]))

@@ -21,7 +21,10 @@ from dlnode.keras._converted import Converted
 
 type _Handler = Callable[[int, FrameType | None], Any]
 
-_FORKED = "a worker process uses the model, but has only an outdated copy of it. Read the data in this process (use_multiprocessing=False, or num_workers=0)"
+_FORKED = (
+    "a worker process uses the model, but has only an outdated copy of it. "
+    "Read the data in this process (use_multiprocessing=False, or num_workers=0)"
+)
 _CHANGED = "{} has changed {} while the nodes train, which cannot take effect. Do that in on_epoch_end of a callback"
 
 

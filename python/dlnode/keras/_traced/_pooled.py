@@ -93,7 +93,9 @@ class _Updates:
         with self._pooling(grads) as means, self._adapted(optimizer):
             return original(optimizer, means, trainable_variables)
 
-    def stateless_apply(self, original: Any, optimizer: Any, optimizer_variables: Any, grads: Any, *rest: Any, **named: Any) -> Any:
+    def stateless_apply(
+        self, original: Any, optimizer: Any, optimizer_variables: Any, grads: Any, *rest: Any, **named: Any
+    ) -> Any:
         with self._pooling(grads) as means:
             return original(optimizer, optimizer_variables, means, *rest, **named)
 

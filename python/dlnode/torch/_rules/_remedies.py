@@ -13,7 +13,7 @@ _REMEDIES = {
     "_linalg_eigh linalg_eig _linalg_eigvals": "For the largest eigenvalue, use a few rounds of power iteration. "
     "If it needs no gradient, compute it between two calls",
     "_standard_gamma_grad _dirichlet_grad": "It is the gradient of rsample. Use sample, with a loss on log_prob",
-    "segment_reduce _segment_reduce_backward": "Use scatter_reduce or index_add, with the number of each element's segment",
+    "segment_reduce _segment_reduce_backward": "Use scatter_reduce or index_add, with each element's segment",
     "poisson binomial": "Draw those numbers where the batches are made",
     "mode": "For classes, use one_hot(x, classes).sum(-2).argmax(-1)",
     "fake_quantize_per_tensor_affine_cachemask fake_quantize_per_channel_affine_cachemask "

@@ -147,7 +147,7 @@ def _diagonal_backward(out: Array, gradient: Array, shape: Any, *args: Any) -> A
 
 
 def at_index(axis: int, index: Array) -> View:
-    """Return the view of one position along an axis, which stays. The index is a valid one, of the shape [1]."""
+    """Return the view of some positions along an axis, which stays. They are valid and distinct, and form a vector."""
     indices = [*[None] * axis, index]
     return View(lambda x: take(x, indices), lambda x, new: put(x, indices, new))
 

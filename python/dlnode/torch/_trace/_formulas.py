@@ -32,7 +32,7 @@ class StandIn(torch.Tensor):
         assert self.formulas, "only a number may depend on the nodes"
         return type(self.formulas.plain[self.input])
 
-    @property
+    @property  # type: ignore[misc]
     def __class__(self) -> type:
         return type(self) if is_called_by_tensor_code() else self.plain_type()
 

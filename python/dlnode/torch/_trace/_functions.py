@@ -251,16 +251,35 @@ class Functions(torch.overrides.TorchFunctionMode):
         return getitem(x, (*[slice(None)] * mask.ndim, *rest)) if rest else x, mask
 
     def _scalar_index(self, x: Tensor, index: Any) -> tuple[int, Tensor, tuple[Any, ...]] | None:
-        """Find a scalar that changes. Return its axis, it as a vector, and the index with 0 in its place."""
+        """Find a scalar that changes, or a slice that moves.
+
+        Return its axis, its positions, and the index that takes the same from a tensor with only these positions.
+        """
         items = index if isinstance(index, tuple) else (index,)
         for place, item in enumerate(items):
-            is_scalar = isinstance(item, Tensor) and not item.ndim and item.dtype in (torch.int32, torch.int64)
-            if is_scalar and not self._is_constant(item):
-                is_from_end = any(earlier is Ellipsis for earlier in items[:place])
-                axis = x.ndim - _indexed_axes(items[place:]) if is_from_end else _indexed_axes(items[:place])
+            is_moving = isinstance(item, slice) and item.step is None and self._are_changing(item.start, item.stop)
+            if not is_moving and not (self._are_changing(item) and not item.ndim):
+                continue
+            is_from_end = any(earlier is Ellipsis for earlier in items[:place])
+            axis = x.ndim - _indexed_axes(items[place:]) if is_from_end else _indexed_axes(items[:place])
+            if not is_moving:
                 position = torch.where(item < 0, item + x.shape[axis], item).long().view(1)
                 return axis, position, (*items[:place], 0, *items[place + 1 :])
+            if (positions := self._window(item.start.view(()), item.stop.view(()), x.shape[axis])) is not None:
+                return axis, positions, (*items[:place], slice(None), *items[place + 1 :])
         return None
+
+    def _are_changing(self, *scalars: Any) -> bool:
+        is_integer = (isinstance(x, Tensor) and x.dtype in (torch.int32, torch.int64) for x in scalars)
+        return all(is_integer) and all(x.numel() == 1 and not self._is_constant(x) for x in scalars)
+
+    def _window(self, start: Tensor, stop: Tensor, size: int) -> Tensor | None:
+        """Return the positions of a slice, on the condition that it keeps its length and lies within its axis."""
+        with self.recorder.paused():
+            length = int(stop - start)
+        if not 0 < length <= size or not (stop - start == length) & (start >= 0) & (stop <= size):
+            return None
+        return start.long().clamp(0, size - length) + torch.arange(length)
 
     def _on_is_all_true(self, function: Any, condition: Tensor) -> Tensor:
         """With this, the classes of torch.distributions check their arguments."""

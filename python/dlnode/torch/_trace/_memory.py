@@ -25,7 +25,7 @@ def has_large_state(snapshot: Snapshot) -> bool:
 
 
 def trim() -> None:
-    """The small objects of a graph land in the holes that tensors leave, so glibc cannot use these for tensors again."""
+    """The small objects of a graph land in the holes that tensors leave, so no later tensor fits into these."""
     if _GLIBC:
         _GLIBC.malloc_trim(0)
 

@@ -173,8 +173,8 @@ class PooledSteps:
         """Repeat, for each batch of the update, the changes of some weights since their optimizers, such as a decay."""
         recorder = self.recorder
         with recorder.paused():
-            changes = [(p, self._start_of(p)) for p in filter(recorder.knows, weights or self._weights)]
-            changes = [(p, start) for p, start in changes if start and start is not recorder.value(p)]
+            known = ((p, self._start_of(p)) for p in filter(recorder.knows, weights or self._weights))
+            changes = [(p, start) for p, start in known if start and start is not recorder.value(p)]
             if not changes:
                 return
             layouts = [_in_memory(start) for _, start in changes]

@@ -434,7 +434,9 @@ class Recording:
         require(type(leaf) is not Selection, f"{self.line_of('')}: {DYNAMIC_SHAPE}")
         return leaf.item() if isinstance(leaf, Number) and self.recorder.is_constant(leaf) else leaf
 
-    def _guard(self, read: Read, condition: str | None, phase: Phase, derivable: set[Value], changing: list[Value]) -> None:
+    def _guard(
+        self, read: Read, condition: str | None, phase: Phase, derivable: set[Value], changing: list[Value]
+    ) -> None:
         """Make sure that a trace is used only while a tensor has the value that Python has got."""
         value, sources = read.array.value, self.graph.sources[read.array.value]
         if value in derivable:

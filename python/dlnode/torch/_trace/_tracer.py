@@ -190,7 +190,9 @@ class Tracer:
         for widening in reversed(later):
             widening.restore()
         moment.restore(present.watch if present and not later else None)
-        return Moment(self.watch_of(self.subject.snapshot()), self.schedulers, len(self._widenings)) if later else moment
+        if not later:
+            return moment
+        return Moment(self.watch_of(self.subject.snapshot()), self.schedulers, len(self._widenings))
 
     def rewind(self, position: Position) -> None:
         """Continue from an earlier position, which Python must have already."""

@@ -219,7 +219,7 @@ class Moment:
 
     @property
     def memory(self) -> set[tuple[int, Any]]:
-        """Identifies all that `restore` puts back, and the tensors there. The contents of an object have the key None."""
+        """Identifies all that `restore` puts back, and the tensors there. Contents have the key None."""
         places = [*self.watch.places, *self.watch.numbers]
         attributes = {(id(vars(scheduler)), key) for scheduler, before in self._schedulers for key in before}
         containers = {(id(place.container), None) for place in places if not place.name}
