@@ -109,7 +109,8 @@ func (o *order) repeat(hasViews bool) (views, next map[int]value) {
 		o.advance(state, constants, batch)
 		isLater := o.isBelow(batch, o.number)
 		for _, i := range o.wanted {
-			if next[i] = state[value(i)]; hasViews && batch+1 < o.Batches {
+			next[i] = state[value(i)]
+			if hasViews && batch+1 < o.Batches {
 				views[i] = o.selected(isLater, next[i], views[i])
 			}
 		}
