@@ -59,7 +59,7 @@ class _Point(NamedTuple):
 
     @property
     def shown(self) -> Shown:
-        return Shown(self.position.moment, self.lacking)
+        return Shown(self.position.moment, self.lacking, self.position.counters)
 
 
 class Call:
@@ -269,7 +269,7 @@ class Call:
         experience = self.experience
         if experience.results >= experience.next_audit:
             experience.next_audit = 2 * experience.results
-            self._audit()
+            self._audit(calls_plainly=True)
             if self._passed:  # the nodes may drop the audited state before the next audit, so this one stands in
                 checkpoint = self._passed[0]
                 if not nodes.has_state_after(checkpoint.batches - self._first - 1):
@@ -286,10 +286,10 @@ class Call:
         if self.source.sharing and self.source.sharing.has_users_code and self._last.batches:
             self._audit()
 
-    def _audit(self) -> None:
+    def _audit(self, calls_plainly: bool = False) -> None:
         upcoming = self._pending[0].batches if self._pending else []
         try:
-            _audit.audit(self.tracer, _audit.latest_of_each_kind([*self._unaudited, *upcoming]))
+            _audit.audit(self.tracer, _audit.latest_of_each_kind([*self._unaudited, *upcoming]), calls_plainly)
         except TranslationError as error:
             is_kept = self._nodes and self._nodes.has_state_after(self._audited.batches - self._first)
             self._last = self._audited if is_kept and self._audited.batches > self._base.batches else self._base

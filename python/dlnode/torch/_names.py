@@ -25,13 +25,12 @@ _MOST_OBJECTS = 20_000
 _MOST_ITEMS = 64  # of a container that are followed; a larger one is data
 
 _CONTAINERS = list, dict, set, collections.deque, bytearray
-_ADVANCING = Iterator, random.Random, np.random.Generator, np.random.RandomState, torch.Generator  # with each use
+GENERATORS = random.Random, np.random.Generator, np.random.RandomState, torch.Generator
+_ADVANCING = Iterator, *GENERATORS  # with each use
 _CLOSED = logging.Logger, io.IOBase
+_SHARED_STORES = "STORE_GLOBAL", "STORE_NAME", "STORE_DEREF"
 _WRITING_OPERATIONS = "STORE_SUBSCR", "DELETE_SUBSCR", "STORE_SLICE"
-_WRITING_METHODS = frozenset(
-    "add append appendleft at clear discard extend fill insert pop popleft put remove setdefault shuffle sort".split()
-    + ["copyto", "heappop", "heappush", "update"]
-)
+_WRITING_METHODS = "add append appendleft clear discard extend fill insert pop popleft put remove sort update".split()
 
 
 class Names(NamedTuple):
@@ -39,25 +38,28 @@ class Names(NamedTuple):
 
     variables: frozenset[str]
     attributes: frozenset[str]
-    assigned: frozenset[str]
-    changed: frozenset[str]  # they stand in a line that changes an object in place
+    assigned: frozenset[str]  # the variables that other code may see, and the attributes with a dot before them
+    changed: frozenset[str]  # they lead to an object that is changed in place
 
     @staticmethod
     def of(instructions: Iterable[dis.Instruction]) -> Names:
         variables, attributes, assigned = set[str](), set[str](), set[str]()
-        by_line, changing = collections.defaultdict[Any, set[str]](set), set()
+        by_start, changing = collections.defaultdict[Any, set[str]](set), set()  # `a.b[i]` begins where `a` does
         inner: list[Names] = []
         for one in instructions:
-            line, names = one.positions and one.positions.lineno, _names_in(one)
+            start, names = one.positions and (one.positions.lineno, one.positions.col_offset), _names_in(one)
             (attributes if one.opname.endswith("_ATTR") else variables).update(names)
-            by_line[line].update(names)
-            if one.opname.startswith("STORE"):
-                assigned.update(names)
+            by_start[start].update(names[:1])
+            if one.opname in (*_SHARED_STORES, "STORE_ATTR"):
+                assigned.add(f".{one.argval}" if one.opname == "STORE_ATTR" else one.argval)
             if one.opname in _WRITING_OPERATIONS or one.opname == "LOAD_ATTR" and _is_writing(one.argval):
-                changing.add(line)
+                changing.add(start)
             if isinstance(one.argval, types.CodeType):
                 inner.append(names_of(one.argval))
-        own = variables, attributes, assigned, set[str]().union(*(by_line[line] for line in changing))
+            if len(names) == 2:  # one instruction for two variables has the position of the first
+                by_start[start and start[0]].add(names[1])
+        places = (place for start in changing for place in (start, start and start[0]))
+        own = variables, attributes, assigned, set[str]().union(*(by_start[place] for place in places))
         return Names._make(frozenset(part.union(*(each[i] for each in inner))) for i, part in enumerate(own))
 
 
@@ -124,7 +126,8 @@ class Reach:
         self.parts.setdefault(key, Part(path, read, is_contents=key[1] is None)).names.add(name)
 
     def _add_place(self, path: str, members: Mapping[str, Any], name: str, key: Key | None = None) -> None:
-        self._add_part(key or (id(members), name), path, name, lambda: members.get(name, ABSENT))
+        stored = name if path == name else f".{name}"
+        self._add_part(key or (id(members), name), path, stored, lambda: members.get(name, ABSENT))
         self._pending.append((path, name, members.get(name)))
 
     def _add_code(self, code: types.CodeType, names: Names, own: Mapping[str, Any], module: dict[str, Any]) -> None:
@@ -176,6 +179,8 @@ class Reach:
     def _look_up(self, path: str, thing: Any, done: set[str]) -> None:
         names = (self._attributes | self._specials) - done
         done |= names
+        if isinstance(thing, torch.utils.data.DataLoader):
+            names -= {_private.PERSISTENT_ITERATOR}  # it restarts with each epoch
         owners = [vars(thing)]
         if isinstance(thing, torch.nn.Module):
             owners += (vars(thing).get(name, {}) for name in _private.MODULE_MEMBERS)

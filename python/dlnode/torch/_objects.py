@@ -8,7 +8,7 @@ So is any change that the body makes to what the step uses.
 import contextlib
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import torch
 
@@ -35,6 +35,7 @@ class Shown(NamedTuple):
 
     moment: Moment
     lacking: frozenset[Variable]  # whose values the nodes do not keep
+    counters: Mapping[Variable, Any]  # the values that Python knows
 
 
 class Objects:
@@ -64,7 +65,7 @@ class Objects:
 
     @property
     def last(self) -> Shown:
-        return self._last or Shown(self.tracer.first_moment, frozenset())
+        return self._last or Shown(self.tracer.first_moment, frozenset(), {})
 
     def arm(self) -> None:
         tracer = self.tracer
@@ -107,7 +108,9 @@ class Objects:
             raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step, or between two calls of train")
         if variable in self._unkept(self.last.lacking):
             raise TranslationError(_lost.refusal(_lost.describe(variable.path)))
-        if is_written and self.is_training:
+        if is_written and variable in self.last.counters and not self.is_loaded:
+            self._load_counter(variable)
+        elif is_written and self.is_training:
             self._load_last()
         self._touched[variable] = None
 
@@ -168,7 +171,7 @@ class Objects:
         """Report whether Python has assigned nothing but lifted numbers since `_show`."""
         assert self._watched, "something is shown"
         moment, watch = self._watched, self._watched.watch
-        stepped, numbers = moment.stepped_schedulers(), moment.changed_numbers()
+        stepped, numbers = moment.stepped_schedulers(), [place.path for place in moment.changed_places()]
         others, is_current = self._changed_tensors(watch.snapshot), watch.is_current()
         if not is_current:
             now, described, replaced = self.tracer.changes(watch)
@@ -196,7 +199,7 @@ class Objects:
         if self.is_loaded:
             candidates = [variable for variable in variables.all.values() if variable not in lacking]
         else:
-            candidates = [variable for variable in touched if variable not in variables.written]
+            candidates = [v for v in touched if v not in variables.written or v in self._loaded]
         changed = [v.path for v in candidates if _differs(v.tensor_in(snapshot), self._loaded.get(v, v.value))]
         if not changed:
             self.is_loaded, self._loaded = False, {}
@@ -213,6 +216,14 @@ class Objects:
             raise TranslationError(f"{users_line().quoted}: {cause}. Let the batch bring it")
 
     # Loading
+
+    def _load_counter(self, variable: Variable) -> None:
+        """No step has to be repeated for such a one, as for the scale of a GradScaler."""
+        value = torch.full(variable.shape, self.last.counters[variable].item(), dtype=getattr(torch, variable.dtype))
+        with _private.ignoring_subclasses():
+            if (tensor := variable.tensor_in(self.last.moment.watch.snapshot)) is not None:
+                _assign(tensor, value)
+        self._loaded = {**self._loaded, variable: value}
 
     def _load_last(self) -> None:
         """Give the tensors their values after the last result. Those without any stay guarded."""

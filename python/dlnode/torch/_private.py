@@ -20,6 +20,7 @@ WITHOUT_OVERRIDES = torch._C._disabled_torch_function_impl  # as the __torch_fun
 MODULE_MEMBERS = "_parameters", "_buffers", "_modules"  # the dictionaries whose items a module shows as attributes
 LAST_RATES = "_last_lr"  # the list that get_last_lr of a scheduler returns
 SCHEDULER_COUNTERS = "last_epoch", "_step_count"
+PERSISTENT_ITERATOR = "_iterator"  # an attribute of a DataLoader
 TENSOR_HOOKS = "_backward_hooks", "_post_accumulate_grad_hooks"
 HAS_STEPPED = "_opt_called"  # an attribute of an optimizer
 PARSE_TO = "_parse_to"  # the function that reads the arguments of Module.to

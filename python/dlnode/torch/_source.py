@@ -7,7 +7,7 @@ the call returns to an earlier batch, and when a later call gets the batches tha
 import collections
 import contextlib
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -18,7 +18,7 @@ from dlnode.torch._sharing import IN_PIECES, Fingerprint, Sharing, reach_of
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._tracer import Tracer
-from dlnode.torch._trace._watch import Change, repeat
+from dlnode.torch._trace._watch import Change, Moment, repeat
 
 _END: Any = object()
 _OWN_REFERENCES = 2  # to an item of a list: that of the list, and the argument of getrefcount
@@ -28,6 +28,7 @@ class Read(NamedTuple):
     batch: Batch | None  # None at the end, and with an error
     error: Exception | None
     changes: list[Change]
+    before: Moment
 
 
 class Source:
@@ -49,14 +50,15 @@ class Source:
     def close(self) -> None:
         """Keep for a later call what the loop has not got. Python must have the state of the last result."""
         self.reminder.close()
-        reads = self._reads
-        if reads and reads[0].batch:
-            self._reads = collections.deque()
-        if isinstance(self.given, Iterator) and reads is not self._reads:
-            reach = reach_of(self.given)
-            parts = {key: part for key, part in reach.parts.items() if part.read() is not self.given}
+        given, self.given, self._items, self.sharing = self.given, (), iter(()), None
+        if not self._reads or not self._reads[0].batch:
+            return
+        reads, self._reads, reach = self._reads, collections.deque(), reach_of(given)
+        if reach.iterators:
+            parts = {key: part for key, part in reach.parts.items() if part.read() is not given}
+            state = Fingerprint(parts) if reach.iterators[0] is given else None
             counts = list(map(_private.batches_read, reach.iterators))
-            _leftovers.append(_Leftover(reach.iterators, counts, reads, Fingerprint(parts)))
+            _leftovers.append(_Leftover(reach.iterators, counts, reads if state else collections.deque(), state))
 
     def next(self) -> Read:
         """Return the next read. Python has its changes only if it has a batch."""
@@ -75,7 +77,7 @@ class Source:
         tracer, batch, error = self.tracer, None, None
         moment = tracer.moment() if tracer.traces else tracer.first_moment
         try:
-            with self._watching("the source of the batches", "the loop", bool(self._reads)), self.reading():
+            with self._watching(False, bool(self._reads)), self.reading():
                 item = next(self._items, _END)
                 batch = None if item is _END else Batch(item, self.axis)
         except Exception as raised:
@@ -83,26 +85,29 @@ class Source:
         changes = moment.changes()
         if changes and not batch:
             moment.restore()
-        return Read(batch, error, changes)
+        return Read(batch, error, changes, moment)
 
     def _repeat(self, read: Read) -> None:
-        if stale := [change.place.path for change in read.changes if not change.is_repeatable]:
-            cause = f"the source of the batches has changed {stale[0]} ahead of the loop, from another value"
-            raise TranslationError(f"{users_line().quoted}: {cause}. Let the batch bring that value")
+        stale = [change.place.path for change in read.changes if not change.is_repeatable]
+        if others := read.before.changed_places():
+            used = self.sharing.of_source if self.sharing else reach_of(self.given).parts.keys()
+            stale += (place.path for place in others if not used.isdisjoint(place.keys_of_memory))
+        if stale:
+            cause = f"the source of the batches has used {stale[0]} ahead of the loop, which now gives it another value"
+            raise TranslationError(f"{users_line().quoted}: {cause}. Use that only in the step")
         repeat(read.changes)
 
-    def find_sharing(self) -> str:
-        """Return the path of something that the source shares with the loop, if there is any."""
+    def find_sharing(self) -> Sharing:
         self.sharing = Sharing(self.given, lambda: self.tracer.moment().memory)
-        return self.sharing.shared
+        return self.sharing
 
     def in_body(self) -> Any:
         """Return a context manager for the body of the loop."""
         is_ahead = any(read.batch for read in self._reads)
-        return self._watching("the body of the loop", "the source of the batches", is_ahead)
+        return self._watching(True, is_ahead)
 
-    def _watching(self, who: str, other: str, is_ahead: bool) -> Any:
-        return self.sharing.unchanged_by(who, other) if self.sharing and is_ahead else contextlib.nullcontext()
+    def _watching(self, is_body: bool, is_ahead: bool) -> Any:
+        return self.sharing.watching(is_body) if self.sharing and is_ahead else contextlib.nullcontext()
 
     def confirm(self, count: int) -> None:
         """Forget the first batches, whose results the loop gets now."""
@@ -132,7 +137,7 @@ class _Leftover:
     def forget_unused(self) -> None:
         """Let go of the outer iterators that nothing else refers to, and of one that a DataLoader has restarted."""
         while self.iterators:
-            is_restarted = self.counts[0] and not _private.batches_read(self.iterators[0])
+            is_restarted = any(count and not _private.batches_read(x) for x, count in zip(self.iterators, self.counts))
             if sys.getrefcount(self.iterators[0]) > _OWN_REFERENCES and not is_restarted:
                 return
             self.reads.clear()
@@ -147,7 +152,7 @@ def _take_leftovers(source: Any, axis: int) -> collections.deque[Read]:
     for each in _leftovers:
         each.forget_unused()
     _leftovers[:] = [each for each in _leftovers if each.iterators]
-    own = set(map(id, reach_of(source).iterators)) if _leftovers and isinstance(source, Iterator) else set()
+    own = set(map(id, reach_of(source).iterators)) if _leftovers else set()
     leftover = next((each for each in _leftovers if not own.isdisjoint(map(id, each.iterators))), None)
     if not leftover:
         return collections.deque()

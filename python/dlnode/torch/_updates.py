@@ -5,13 +5,13 @@ import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from dlnode._refusals import TranslationError
+from dlnode._refusals import TranslationError, require
 from dlnode.torch import _lost
-from dlnode.torch._sharing import IN_PIECES
+from dlnode.torch._sharing import IN_PIECES, Sharing
 from dlnode.torch._source import Source
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._branches import Branches
-from dlnode.torch._trace._code import line_of
+from dlnode.torch._trace._code import line_of, users_line
 from dlnode.torch._trace._generators import Seeds
 from dlnode.torch._trace._rows import Rows
 from dlnode.torch._trace._steps import Step, Trace, Variable
@@ -155,14 +155,14 @@ class Updates:
         tracer, source = self.tracer, self.source
         while True:
             began, traced = time.monotonic(), tracer.seconds
-            batch, error, _ = source.next()
+            batch, error, *_ = source.next()
             if error:
                 raise error
             if not batch:
                 return
             taken = self._take(batch)
-            if not source.sharing and (shared := source.find_sharing()) and not tracer.subject.pooling:
-                self._read_in_step(shared)
+            if not source.sharing:
+                self._choose_lead(source.find_sharing())
             self.samples += taken.trace.samples
             self.seconds += time.monotonic() - began - (tracer.seconds - traced)
             yield taken
@@ -191,7 +191,13 @@ class Updates:
             line = line_of("", [], self.tracer.subject.step)
             raise TranslationError(f"{line}: {cause}. Write x = x - mean in place of x -= mean, or call clone first")
 
-    def _read_in_step(self, shared: str) -> None:
-        self.source.is_in_step = True
-        cause = f"the loop shares {shared} with the source of its batches, so the nodes wait for each batch"
-        self.tracer.experience.say_once(f"{cause}. {IN_PIECES}, and use that only between the calls, to be faster")
+    def _choose_lead(self, sharing: Sharing) -> None:
+        """An update of `machines=` needs several batches before any of them has a result."""
+        remedy = f"{IN_PIECES}, and use that only between the calls"
+        if self.tracer.subject.pooling:
+            cause = f"with machines=, the loop cannot change {sharing.changed_by_body}, which its source uses"
+            require(not sharing.changed_by_body, f"{users_line().quoted}: {cause}. {remedy}")
+        elif sharing.shared:
+            self.source.is_in_step = True
+            cause = f"the loop shares {sharing.shared} with the source of its batches, so the nodes wait for each batch"
+            self.tracer.experience.say_once(f"{cause}. {remedy}, to be faster")

@@ -33,6 +33,7 @@ def scaled_step(own: Trainer, scaler: Any, batch: Any) -> Any:
     return scaler.state_dict()["scale"]
 
 
+@pytest.mark.filterwarnings("error:the loop uses the model")
 @pytest.mark.parametrize(("bad", "fused"), [((9, 20), False), ((0, 23), True)])
 def test_a_scaler_skips_a_gradient_that_is_not_finite(bad: tuple[int, ...], fused: bool) -> None:
     def program(cluster: Any) -> Any:
@@ -46,7 +47,7 @@ def test_a_scaler_skips_a_gradient_that_is_not_finite(bad: tuple[int, ...], fuse
                 scheduler.step()
             return scale
 
-        seen = [(scale, scheduler.last_epoch) for scale in cluster.train(step, spoiled(24, *bad))]
+        seen = [(x, scaler.get_scale(), scheduler.last_epoch) for x in cluster.train(step, spoiled(24, *bad))]
         return seen, own.state, scaler.state_dict()
 
     compare(program)
@@ -79,6 +80,19 @@ def test_a_step_may_skip_its_batch(tested: str) -> None:
         return [(loss, skipped["count"]) for loss in cluster.train(step, source())], own.state
 
     compare(program)
+
+
+def test_a_source_that_has_read_the_count_of_another_branch_is_refused() -> None:
+    seed()
+    own, counts = without_statistics(), {"updates": 0}
+
+    def step(batch: Any) -> None:
+        if batch[0].isfinite().all():
+            own.step(batch)
+            counts["updates"] += 1
+
+    with pytest.raises(TranslationError, match=r"has used counts\['updates'\] ahead"), Cluster() as cluster:
+        list(cluster.train(step, ((x / (1 + counts["updates"]), y) for x, y in spoiled(12, 5))))
 
 
 def test_a_condition_may_change_for_good() -> None:

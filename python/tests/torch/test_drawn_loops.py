@@ -32,6 +32,16 @@ class Interruption(Exception):
     """An error of the body or of the source."""
 
 
+class Gate:
+    """A hook that only its parameter leads to."""
+
+    calls = 0
+
+    def __call__(self, gradient: torch.Tensor) -> torch.Tensor:
+        self.calls += 1
+        return gradient * (self.calls > 5)
+
+
 class Loop:
     """Each choice is made at once, so that two loops with one seed are the same program."""
 
@@ -53,15 +63,11 @@ class Loop:
         self.scheduler = optim.lr_scheduler.ExponentialLR(self.optimizer, 0.9)
         self.scaler = torch.amp.GradScaler("cpu", growth_interval=4, enabled=self.skipping == "scaler")
         self.generator, self.data = torch.Generator(), torch.randn(BATCHES, 8, 6)
-        self.hook_calls = self.given = 0
+        self.gate, self.given = Gate(), 0
         if self.skipping:
             self.data[self.bad, 0, 0] = torch.nan
         if self.has_hook:
             self.model[0].weight.register_hook(self.gate)
-
-    def gate(self, gradient: torch.Tensor) -> torch.Tensor:
-        self.hook_calls += 1
-        return gradient * (self.hook_calls > 5)
 
     def source(self) -> Iterator[Any]:
         for i, x in enumerate(self.data):
@@ -101,7 +107,7 @@ class Loop:
             with contextlib.suppress(Interruption):
                 loop = self.counting if self.is_read_by_the_body else self.plain
                 loop(cluster.train(self.step, stream), seen)
-            seen.append(copied([self.model.state_dict(), self.optimizer.state_dict()["state"], self.hook_calls]))
+            seen.append(copied([self.model.state_dict(), self.optimizer.state_dict()["state"], self.gate.calls]))
         return seen
 
     def plain(self, results: Any, seen: list[Any]) -> None:
@@ -115,7 +121,7 @@ class Loop:
                 return
 
     def body(self, result: Any, seen: list[Any]) -> bool:
-        seen.append((result, self.optimizer.param_groups[0]["lr"], self.hook_calls))
+        seen.append((result, self.optimizer.param_groups[0]["lr"], self.gate.calls))
         if self.changes_rate:
             self.optimizer.param_groups[0]["lr"] /= 2
         if self.ending == "error in the body" and len(seen) == self.last:

@@ -82,7 +82,19 @@ def with_wrapper(cluster: Any) -> Any:
     return own.state, next(stream)
 
 
-@pytest.mark.parametrize("program", [with_priorities, with_curriculum, with_budget, with_queue, with_wrapper])
+def with_counter(cluster: Any) -> Any:
+    """The step reads another item of the same dictionary."""
+    own, state = trainer(), {"step": 0, "scale": 0.5}
+    source = ((x / (1 + state["step"]), y) for x, y in batches(6))
+    results = cluster.train(lambda batch: own.step((batch[0] * state["scale"], batch[1])), source)
+    while next(results, None) is not None:
+        state["step"] += 1
+    return own.state
+
+
+@pytest.mark.parametrize(
+    "program", [with_priorities, with_curriculum, with_budget, with_queue, with_wrapper, with_counter]
+)
 def test_a_source_that_shares_state_with_the_loop_is_read_in_step(program: Any, capsys: Any) -> None:
     compare(program)
     assert IN_STEP in capsys.readouterr().err
@@ -95,10 +107,28 @@ def test_a_usual_loop_reads_ahead(capsys: Any) -> None:
     with Cluster() as cluster:
         for source in data, loader, Stream(), (batch for batch in data):
             for index, loss in enumerate(cluster.train(own.step, source)):
-                losses.append(loss.item())
-                print(index, len(data), len(loader.dataset))
+                losses.append(loss.data / len(data))
+                print(index, len(loader.dataset), next(iter(data))[0].shape)
         assert cluster.model_sha256
     assert IN_STEP not in capsys.readouterr().err
+
+
+def test_with_machines_the_loop_may_not_change_what_its_source_uses() -> None:
+    with pytest.raises(TranslationError, match="machines=.*cannot change priorities"), Cluster(machines=2) as cluster:
+        with_priorities(cluster)
+
+
+def test_a_loader_with_persistent_workers_restarts_after_a_break() -> None:
+    def program(cluster: Any) -> Any:
+        own, samples = trainer(), torch.utils.data.TensorDataset(*batches(1, 160)[0])
+        loader = torch.utils.data.DataLoader(samples, 8, num_workers=1, persistent_workers=True)
+        for _ in range(2):
+            for index, _ in enumerate(cluster.train(lambda numbered: own.step(numbered[1]), enumerate(loader))):
+                if index == 2:
+                    break
+        return own.state
+
+    compare(program)
 
 
 def test_a_change_through_another_name_is_refused() -> None:

@@ -26,17 +26,18 @@ def latest_of_each_kind(batches: Iterable[Taken]) -> list[Taken]:
     return list(latest.values())[-_MOST_AUDITED:]
 
 
-def audit(tracer: Tracer, batches: Iterable[Taken]) -> None:
+def audit(tracer: Tracer, batches: Iterable[Taken], calls_plainly: bool) -> None:
     """Raise TranslationError unless the step still does with some batches what their traces do."""
     for taken in batches:
-        earlier, now = dataclasses.replace(taken.trace), _retrace(tracer, taken)  # a copy has no cached digest
+        earlier = dataclasses.replace(taken.trace)  # a copy has no cached digest
+        now = _retrace(tracer, taken, calls_plainly=calls_plainly)
         if earlier.digest != now.digest:
             where = _first_difference(earlier, now) or line_of("", [], tracer.subject.step)
             cause = "something that the step reads has changed during the call, in a place that dlnode cannot watch"
             raise TranslationError(f"{where}: {cause}. Let the batch bring that value, or change it between two calls")
 
 
-def _retrace(tracer: Tracer, taken: Taken, free: Collection[str] = ()) -> Trace:
+def _retrace(tracer: Tracer, taken: Taken, free: Collection[str] = (), calls_plainly: bool = False) -> Trace:
     """Trace a batch again as its trace was made, perhaps with further numbers free."""
     origin = tracer.origins[taken.trace]
     subject = dataclasses.replace(origin.subject, free=origin.subject.free.union(free))
@@ -45,7 +46,7 @@ def _retrace(tracer: Tracer, taken: Taken, free: Collection[str] = ()) -> Trace:
             with Recording(subject, taken.batch, origin.outcomes).trying() as recording:
                 trace = recording.trace(origin.unknown)
                 recording.optimizers.gradients.clear()
-                if not free and recording.is_repeatable:
+                if calls_plainly and recording.is_repeatable:
                     _plain.compare(recording)
     return trace
 

@@ -128,11 +128,12 @@ class Place(NamedTuple):
         return self.container.get(self.key, ABSENT)
 
     @property
-    def key_of_memory(self) -> tuple[int, Any]:
-        """It is equal for the same place in any snapshot."""
+    def keys_of_memory(self) -> list[tuple[int, Any]]:
+        """They are equal for the same place in any snapshot. An item also has that of its container's contents."""
         if self.is_virtual and isinstance(self.container.owner, types.CellType):
-            return VARIABLE_OF_CLOSURE, self.name
-        return id(self.container.owner if self.is_virtual else self.container), self.key
+            return [(VARIABLE_OF_CLOSURE, self.name)]
+        owner = id(self.container.owner if self.is_virtual else self.container)
+        return [(owner, self.key)] if self.name else [(owner, self.key), (owner, None)]
 
     @property
     def is_virtual(self) -> bool:

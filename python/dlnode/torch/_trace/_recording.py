@@ -136,7 +136,7 @@ class Recording:
         self._begin_phase()
         with contextlib.ExitStack() as stack:
             stack.enter_context(self.optimizers.watching(parameters))
-            stack.enter_context(_scalers.traceable(self.before.all(torch.optim.Optimizer)))
+            stack.enter_context(_scalers.traceable(self.before.all(torch.optim.Optimizer), bool(self.subject.pooling)))
             stack.enter_context(self._schedulers())
             stack.enter_context(self._in_python())
             stack.enter_context(_functions.recording(functions))

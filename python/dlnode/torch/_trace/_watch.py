@@ -204,8 +204,9 @@ class Moment:
         stepped = [s for s, before in self._schedulers if any(vars(s).get(k) is not v for k, v in before.items())]
         return [self.watch.snapshot.path_of(s) or f"its {type(s).__name__}" for s in stepped]
 
-    def changed_numbers(self) -> list[str]:
-        return [place.path for place, value in self._numbers if place.get() != value] if self.watch.numbers else []
+    def changed_places(self) -> list[Place]:
+        """Return those of the lifted numbers that have changed since."""
+        return [place for place, value in self._numbers if place.get() != value] if self.watch.numbers else []
 
     def changes(self) -> list[Change]:
         """Return what has been assigned since, so that it can be done again after `restore`."""
@@ -222,9 +223,8 @@ class Moment:
         """Identifies all that `restore` puts back, and the tensors there. Contents have the key None."""
         places = [*self.watch.places, *self.watch.numbers]
         attributes = {(id(vars(scheduler)), key) for scheduler, before in self._schedulers for key in before}
-        containers = {(id(place.container), None) for place in places if not place.name}
         tensors = {(id(place.value), None) for place in places if isinstance(place.value, torch.Tensor)}
-        return {place.key_of_memory for place in places} | attributes | containers | tensors
+        return {key for place in places for key in place.keys_of_memory} | attributes | tensors
 
 
 def repeat(changes: Iterable[Change]) -> None:
