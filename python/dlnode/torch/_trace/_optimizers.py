@@ -19,6 +19,7 @@ from dlnode._refusals import TranslationError
 from dlnode._run._pooling import Pooling
 from dlnode.torch._rules._table import BATCH, POOLED, RANDOM
 from dlnode.torch._trace._code import Place
+from dlnode.torch._trace._old_pooled_steps import OldPooledSteps
 from dlnode.torch._trace._pooled_steps import PooledSteps, summed
 from dlnode.torch._trace._recorder import Recorder
 
@@ -30,7 +31,8 @@ class Optimizers:
 
     def __init__(self, recorder: Recorder, known: Sequence[Any], pooling: Pooling | None, counters: set[Any]) -> None:
         self.recorder, self.known, self.pooling = recorder, known, pooling
-        self._rules = PooledSteps(recorder, pooling, known, counters) if pooling else None
+        rules = OldPooledSteps if pooling and pooling.is_guessing else PooledSteps
+        self._rules = rules(recorder, pooling, known, counters) if pooling else None
         self.gradients: list[tuple[torch.Tensor, Value, torch.Tensor]] = []  # a parameter, a mark and its values
         self.consumed: list[tuple[torch.Tensor, Array]] = []  # each parameter with the gradient that a step has used
         self.stepped: list[Any] = []

@@ -132,7 +132,7 @@ class Recording:
         parameters = [x for x in parameters if not torch.nn.parameter.is_lazy(x)]
         given = {id(leaf): self._input(leaf) for leaf in self.batch.leaves}
         argument, generators = map_leaves(lambda x: self._argument(x, given), self.batch.nest), _global_generators()
-        functions = _functions.Functions(self.recorder)
+        functions = _functions.Functions(self.recorder, self._momentum)
         self._begin_phase()
         with contextlib.ExitStack() as stack:
             stack.enter_context(self.optimizers.watching(parameters))
@@ -186,6 +186,11 @@ class Recording:
 
     def line_of(self, path: str) -> str:
         return line_of(path, self.observer.codes, self.subject.step)
+
+    def _momentum(self, momentum: Any) -> Any:
+        """Return that of a batch normalization. The nodes of release 785c273 did not keep its pace."""
+        pooling = self.subject.pooling
+        return 1 - pooling.momentum(1 - momentum) if pooling and pooling.is_guessing else momentum
 
     # The inputs
 
