@@ -1,6 +1,7 @@
 """With `dir=`, a repeated script gets back what it has done, and never what other code or data has done."""
 
 import contextlib
+import gc
 import itertools
 import json
 import os
@@ -90,6 +91,14 @@ class Script:
         model, optimizer = self.play(Eager())
         assert_same(got, (self.seen, model.state_dict(), optimizer.state_dict()["state"]))
         return got
+
+
+@pytest.fixture(autouse=True)
+def few_objects() -> Iterator[None]:
+    """Each call walks all objects that are not frozen, which would take most of the time."""
+    gc.freeze()
+    yield
+    gc.unfreeze()
 
 
 @pytest.fixture
