@@ -25,7 +25,7 @@ type display struct {
 	scored   time.Time       // when showScoring last wrote a line
 	stopping bool            // the nodes are ordered to stop
 
-	showsPastLogs bool // the writer of a feed of calls needs the logs of all batches, and would compute the missing ones itself
+	showsPastLogs bool // the writer of a feed of calls would otherwise compute the missing logs itself
 
 	mu        sync.Mutex
 	training  bool                     // a node has reported steps, so transfers are no longer shown
