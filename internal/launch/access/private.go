@@ -1,10 +1,9 @@
 package access
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
-	"syscall"
+	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
@@ -23,21 +22,29 @@ func CheckPrivate(flag, file string) error {
 
 // isMountedInPod reports whether Kubernetes has mounted a file. Its default mode is 644, but only the pod can see it.
 func isMountedInPod(file string) bool {
+	resolved, err := files.Resolve(file)
+	if err != nil {
+		return false
+	}
 	// The kubelet keeps the files of a volume in a directory to which the link ..data leads.
-	if resolved, err := files.Resolve(file); err == nil {
-		for dir := filepath.Dir(resolved); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-			target, err := os.Readlink(filepath.Join(filepath.Dir(dir), "..data"))
-			if err == nil && target == filepath.Base(dir) {
-				return true
-			}
+	for dir := filepath.Dir(resolved); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		target, err := os.Readlink(filepath.Join(filepath.Dir(dir), "..data"))
+		if err == nil && target == filepath.Base(dir) {
+			return true
 		}
 	}
-	// With subPath, it mounts the file alone, read-only.
-	return os.Getenv("KUBERNETES_SERVICE_HOST") != "" && isOnReadOnlyMount(file)
+	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	return err == nil && isMountedAlone(string(mounts), resolved)
 }
 
-// isOnReadOnlyMount tells by setting the mode that a file already has. Linux checks the mount before the owner.
-func isOnReadOnlyMount(file string) bool {
-	info, err := os.Stat(file)
-	return err == nil && errors.Is(os.Chmod(file, info.Mode()), syscall.EROFS)
+// isMountedAlone reports whether a file is a read-only mount of its own, as with subPath. mounts is Linux's mountinfo.
+func isMountedAlone(mounts, file string) bool {
+	const point, options = 4, 5 // fields of a line
+	for line := range strings.Lines(mounts) {
+		fields := strings.Fields(line)
+		if len(fields) > options && fields[point] == file && strings.HasPrefix(fields[options], "ro") {
+			return true
+		}
+	}
+	return false
 }

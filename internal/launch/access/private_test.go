@@ -14,7 +14,6 @@ func TestCredentialsThatAllCanReadAreRejected(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("modes do not control access on Windows")
 	}
-	t.Setenv("KUBERNETES_SERVICE_HOST", "kubernetes.invalid") // that alone excuses no file
 	for _, c := range []struct {
 		name                string
 		dir, file           fs.FileMode
@@ -54,5 +53,17 @@ func TestCredentialsThatAllCanReadAreRejected(t *testing.T) {
 				t.Error(secretErr)
 			}
 		})
+	}
+}
+
+func TestOnlyAReadOnlyMountOfTheFileItselfIsAPods(t *testing.T) {
+	const mounts = `21 1 8:1 / / ro,relatime - ext4 /dev/sda1 ro
+22 21 0:40 /secret /etc/dlnode/secret ro,relatime - tmpfs tmpfs rw
+23 21 8:1 /home/key /etc/dlnode/key rw,relatime - ext4 /dev/sda1 rw
+`
+	for file, want := range map[string]bool{"/etc/dlnode/secret": true, "/etc/dlnode/key": false, "/secret": false} {
+		if got := isMountedAlone(mounts, file); got != want {
+			t.Errorf("%s: got %v, want %v", file, got, want)
+		}
 	}
 }
