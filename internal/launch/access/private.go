@@ -3,7 +3,6 @@ package access
 import (
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/run"
@@ -33,18 +32,5 @@ func isMountedInPod(file string) bool {
 			return true
 		}
 	}
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
-	return err == nil && isMountedAlone(string(mounts), resolved)
-}
-
-// isMountedAlone reports whether a file is a read-only mount of its own, as with subPath. mounts is Linux's mountinfo.
-func isMountedAlone(mounts, file string) bool {
-	const point, options = 4, 5 // fields of a line
-	for line := range strings.Lines(mounts) {
-		fields := strings.Fields(line)
-		if len(fields) > options && fields[point] == file && strings.HasPrefix(fields[options], "ro") {
-			return true
-		}
-	}
-	return false
+	return files.IsMountedAlone(resolved) // as with subPath
 }
