@@ -47,8 +47,8 @@ class Variables:
         return variable
 
     def _is_of_scaler(self, path: str, snapshot: Snapshot) -> bool:
-        """With `machines=`, a GradScaler changes once in an update, as its optimizer does."""
-        owner = snapshot.places.get(path.rpartition(".")[0]) if self.is_pooled else None
+        """A GradScaler is no part of the model. With `machines=`, it changes once in an update, as its optimizer."""
+        owner = snapshot.places.get(path.rpartition(".")[0])
         return bool(owner and isinstance(owner.value, torch.amp.GradScaler))
 
     def _is_trained(self, tensor: torch.Tensor, snapshot: Snapshot) -> bool:
