@@ -82,7 +82,8 @@ class Source:
                 batch = None if item is _END else Batch(item, self.axis)
         except Exception as raised:
             batch, error = None, raised
-        changes = moment.changes()
+        is_current = moment.watch.is_current()
+        changes, tracer.is_current = moment.changes(is_current), is_current
         if changes and not batch:
             moment.restore()
         return Read(batch, error, changes, moment)

@@ -100,29 +100,40 @@ class Updates:
 
     def _with_dropped(self, updates: Iterator[Update]) -> Iterator[Update]:
         """Only the next update shows which of the gradients and activations that one leaves will be read."""
-        update = next(updates, None)
+        update, known = next(updates, None), None
+        dropped = lacking = frozenset[Variable]()
         while update:
-            traces = {taken.trace for taken in update.batches}
-            unknown = frozenset(variable for trace in traces for variable in trace.reads if self._lacks(variable))
-            replaced = {variable for trace in traces for variable in (*trace.writes, *trace.overwritten)} - unknown
-            if missing := [v.path for trace in traces if unknown for v in trace.step(unknown).reads if v in unknown]:
-                cause = f"the step uses {_lost.describe(missing[0])} of an earlier batch, which the nodes do not keep"
-                line = line_of("", [], self.tracer.subject.step)
-                self.error = TranslationError(f"{line}: {cause}. Reset that first, as zero_grad does")
-                return
-            self._lost.difference_update(variable.path for variable in replaced if self._lost)
             following = None if self.source.is_in_step else next(updates, None)
-            if not self.is_training:
-                dropped = set().union(*(trace.writes for trace in traces))
-            else:
-                consumed = set().union(*(trace.consumed for trace in traces))
-                unread = (self._without_unused_gradients(self.tracer.overwritten) | consumed) - self.tracer.read
-                dropped = set().union(*(trace.disposable for trace in traces))
-                dropped &= following.batches[0].trace.overwritten | unread if following else unread
-            update.dropped = unknown.union(dropped)  # a step may add to what is lost, if it uses the sum for nothing
-            update.lacking = self._lacking = update.dropped | self._lacking - replaced
+            traces, after = {taken.trace for taken in update.batches}, following.batches[0].trace if following else None
+            facts = traces, after, self.tracer.traces[-1], self._lacking, len(self._lost)
+            if facts != known:  # most updates are like the one before
+                try:
+                    (dropped, lacking), known = self._dropped(traces, after), facts
+                except TranslationError as error:
+                    self.error = error
+                    return
+            update.dropped, update.lacking, self._lacking = dropped, lacking, lacking
             yield update
             update = next(updates, None) if self.source.is_in_step else following
+
+    def _dropped(self, traces: set[Trace], following: Trace | None) -> tuple[frozenset[Variable], frozenset[Variable]]:
+        """Return those of an update with some traces, and all variables that lack their values after it."""
+        unknown = frozenset(variable for trace in traces for variable in trace.reads if self._lacks(variable))
+        replaced = {variable for trace in traces for variable in (*trace.writes, *trace.overwritten)} - unknown
+        if missing := [v.path for trace in traces if unknown for v in trace.step(unknown).reads if v in unknown]:
+            cause = f"the step uses {_lost.describe(missing[0])} of an earlier batch, which the nodes do not keep"
+            line = line_of("", [], self.tracer.subject.step)
+            raise TranslationError(f"{line}: {cause}. Reset that first, as zero_grad does")
+        self._lost.difference_update(variable.path for variable in replaced)
+        if not self.is_training:
+            dropped = set().union(*(trace.writes for trace in traces))
+        else:
+            consumed = set().union(*(trace.consumed for trace in traces))
+            unread = (self._without_unused_gradients(self.tracer.overwritten) | consumed) - self.tracer.read
+            dropped = set().union(*(trace.disposable for trace in traces))
+            dropped &= following.overwritten | unread if following else unread
+        own = unknown.union(dropped)  # a step may add to what is lost, if it uses the sum for nothing
+        return own, own | self._lacking - replaced
 
     def _lacks(self, variable: Variable) -> bool:
         return self.is_training and variable in self._lacking or variable.path in self._lost

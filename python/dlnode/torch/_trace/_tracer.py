@@ -141,6 +141,7 @@ class Tracer:
         self.read: set[Variable] = set()
         self.overwritten: set[Variable] = set()
 
+        self.is_current = False  # whether the source is known to have changed only lifted numbers for the next batch
         self.counters: dict[Variable, Any] = {}  # the scalar variables whose values Python knows
         self.outcomes: dict[str, bool] = {}  # the usual one of each condition that the nodes test
 
@@ -198,7 +199,7 @@ class Tracer:
         """Continue from an earlier position, which Python must have already."""
         self.snapshot = self.subject.snapshot()
         self.counters = dict(position.counters)
-        self._latest, self._misses = None, 0
+        self._latest, self._misses, self.is_current = None, 0, False
 
     def take_back(self, snapshot: Snapshot, position: Position) -> None:
         """Return to the state before the latest batch. Its trace may have read places that the position lacks."""
@@ -223,6 +224,7 @@ class Tracer:
     def take(self, batch: Batch, outcomes: Outcomes | None = None) -> Taken:
         """With `outcomes`, the batch gets a new trace, which has those in place of the usual ones."""
         self.follow_source()
+        self.is_current = False
         start, self._wanted = self.position(), {**self.outcomes, **(outcomes or {})}
         found = self._find(batch) if outcomes is None else None
         trace, (batch, numbers) = found or self._record(batch)
@@ -234,7 +236,7 @@ class Tracer:
 
     def follow_source(self) -> None:
         """Take over what the source of the batches has changed."""
-        if not self.traces or self.watch.is_current():
+        if not self.traces or self.is_current or self.watch.is_current():
             return
         now, changed, replaced = self.changes(self.watch)
         if replaced:

@@ -208,9 +208,12 @@ class Moment:
         """Return those of the lifted numbers that have changed since."""
         return [place for place, value in self._numbers if place.get() != value] if self.watch.numbers else []
 
-    def changes(self) -> list[Change]:
-        """Return what has been assigned since, so that it can be done again after `restore`."""
-        changes = [] if self.watch.is_current() else self.watch.assignments()
+    def changes(self, is_current: bool = False) -> list[Change]:
+        """Return what has been assigned since, so that it can be done again after `restore`.
+
+        With `is_current`, the caller knows that only lifted numbers may have changed.
+        """
+        changes = [] if is_current else self.watch.assignments()
         numbers = [place._replace(value=value) for place, value in self._numbers if place.get() is not value]
         for scheduler, before in self._schedulers:
             attributes = vars(scheduler)
