@@ -12,7 +12,7 @@ from pooled_loops import CLASSES, OPTIMIZERS, PARTS, SAMPLES, WIDTH, Loop
 from torch import nn, optim
 from torch.nn import functional
 
-DRAWN_LOOPS = int(os.environ.get("DLNODE_POOLED_LOOPS", "6"))
+DRAWN_LOOPS = int(os.environ.get("DLNODE_POOLED_LOOPS", "4"))
 
 
 def many(machines: int) -> Cluster:

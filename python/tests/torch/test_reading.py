@@ -121,7 +121,8 @@ def test_with_machines_the_loop_may_not_change_what_its_source_uses() -> None:
 def test_a_loader_with_persistent_workers_restarts_after_a_break() -> None:
     def program(cluster: Any) -> Any:
         own, samples = trainer(), torch.utils.data.TensorDataset(*batches(1, 160)[0])
-        loader = torch.utils.data.DataLoader(samples, 8, num_workers=1, persistent_workers=True)
+        workers = {"num_workers": 1, "persistent_workers": True, "multiprocessing_context": "fork"}
+        loader = torch.utils.data.DataLoader(samples, 8, **workers)
         for _ in range(2):
             for index, _ in enumerate(cluster.train(lambda numbered: own.step(numbered[1]), enumerate(loader))):
                 if index == 2:

@@ -325,6 +325,11 @@ def test_a_call_of_release_785c273_resumes(tmp_path: Path, capsys: Any) -> None:
     assert not run.exists()
 
 
+def _is_program(pid: int) -> bool:
+    """Earlier tests may have left the helpers of multiprocessing."""
+    return Path(f"/proc/{pid}/comm").read_text() == "dlnode\n"
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="finds processes through /proc")
 @pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
 def test_a_cluster_outlives_a_fork_that_exits_and_a_program_that_is_killed(tmp_path: Path) -> None:
@@ -342,7 +347,7 @@ def test_a_cluster_outlives_a_fork_that_exits_and_a_program_that_is_killed(tmp_p
             if call == 1:
                 assert os.waitpid(child, 0)[1] == 0
             if call == 2:
-                (program,) = descendants(os.getpid())
+                (program,) = (pid for pid in descendants(os.getpid()) if _is_program(pid))
                 with open(open_process(program), "rb") as handle:
                     os.kill(program, signal.SIGKILL)
                     select.select([handle], [], [])
