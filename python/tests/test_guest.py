@@ -29,7 +29,7 @@ def test_only_one_module_has_the_private_names_of_keras():
             is_self = isinstance(getattr(node, "value", None), ast.Name) and node.value.id == "self"
             names = [getattr(node, "attr", ""), getattr(node, "module", ""), getattr(node, "name", "")]
             names += [node.value] if isinstance(node, ast.Constant) and isinstance(node.value, str) else []
-            found += [(path.name, name) for name in names if name and "keras.src" in name]
+            found += [(path.name, name) for name in names if isinstance(name, str) and "keras.src" in name]
             is_lookup = isinstance(node, ast.Call) and getattr(node.func, "id", "") in ("getattr", "hasattr")
             name = getattr(node.args[1], "value", "") if is_lookup else "" if is_self else getattr(node, "attr", "")
             if isinstance(name, str) and name.startswith("_") and not name.endswith("__") and name not in own:
