@@ -23,8 +23,9 @@ func openUpdate(t *testing.T, update object) page {
 	}
 	routes := http.NewServeMux()
 	routes.Handle("/", httputil.NewSingleHostReverseProxy(samples))
-	routes.HandleFunc("/own/api/stream", func(w http.ResponseWriter, _ *http.Request) {
-		if err := json.NewEncoder(w).Encode(update); err != nil {
+	routes.HandleFunc("/own/api/stream", func(w http.ResponseWriter, r *http.Request) {
+		// The page asks again after each line, so the browser may end during an answer.
+		if err := json.NewEncoder(w).Encode(update); err != nil && r.Context().Err() == nil {
 			t.Error(err)
 		}
 	})
