@@ -343,9 +343,8 @@ class Jobs:
             head = Head.read(run.path)
         except FileNotFoundError:  # another script has just finished it
             return False
-        if (indices := identity.find_in(head.identity)) is None or not self._has_rules_of(
-            _interrupted.form_of(run, head)
-        ):
+        indices = identity.find_in(head.identity)
+        if indices is None or not self._has_rules_of(_interrupted.form_of(run, head)):
             return False
         found = zip(demand.variables, (None if index is None else head.places[index] for index in indices))
         places = {variable: place for variable, place in found if place is not None}

@@ -108,7 +108,8 @@ class Objects:
             raise TranslationError(f"{users_line().quoted}: {cause}. Use it in the step, or between two calls of train")
         if variable in self._unkept(self.last.lacking):
             raise TranslationError(_lost.refusal(_lost.describe(variable.path)))
-        if is_written and variable in self.last.counters and not self.is_loaded:
+        is_known = variable in self.last.counters and not self.tracer.subject.pooling  # or the nodes count otherwise
+        if is_written and is_known and not self.is_loaded:
             self._load_counter(variable)
         elif is_written and self.is_training:
             self._load_last()
@@ -218,7 +219,7 @@ class Objects:
     # Loading
 
     def _load_counter(self, variable: Variable) -> None:
-        """No step has to be repeated for such a one, as for the scale of a GradScaler."""
+        """Load a scalar that Python has computed itself, such as the scale of a GradScaler. No step is repeated."""
         value = torch.full(variable.shape, self.last.counters[variable].item(), dtype=getattr(torch, variable.dtype))
         with _private.ignoring_subclasses():
             if (tensor := variable.tensor_in(self.last.moment.watch.snapshot)) is not None:

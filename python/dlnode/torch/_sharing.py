@@ -56,13 +56,13 @@ def _loops() -> Iterator[_Loop]:
 
 
 def _calls_next(frame: types.FrameType, call: dis.Instruction) -> bool:
-    """Any other function, such as `list` or `sum`, runs none of the user's code between two results."""
+    """Report whether a call is `next(…)`. Functions such as `list` and `sum` take all results at once."""
     line, _, column, _ = call.positions or dis.Positions()
     return linecache.getline(frame.f_code.co_filename, line or 0).encode()[column:].startswith(b"next(")
 
 
 def _enclosing_loop(frame: types.FrameType, instructions: list[dis.Instruction], call: dis.Instruction) -> _Loop:
-    """Without one, the body is all that follows the call."""
+    """Return the loop around a call of `next`. If there is none, all code after the call counts as the body."""
     jumps = (one for one in instructions if one.opname == "JUMP_BACKWARD" and one.argval <= call.offset < one.offset)
     first = min((jump.argval for jump in jumps), default=call.offset)
     return _Loop(frame, Names.of(one for one in instructions if one.offset >= first), None)

@@ -205,8 +205,9 @@ class Moment:
         return [self.watch.snapshot.path_of(s) or f"its {type(s).__name__}" for s in stepped]
 
     def changed_places(self) -> list[Place]:
-        """Return those of the lifted numbers that have changed since."""
-        return [place for place, value in self._numbers if place.get() != value] if self.watch.numbers else []
+        """Return the places of the lifted numbers that have changed since, apart from the free ones."""
+        free = self._watch.snapshot.free
+        return [place for place, value in self._numbers if place.path not in free and place.get() != value]
 
     def changes(self, is_current: bool = False) -> list[Change]:
         """Return what has been assigned since, so that it can be done again after `restore`.
