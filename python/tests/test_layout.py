@@ -1,6 +1,7 @@
 """What all front ends share needs no framework, and each package can be read at a glance."""
 
 import ast
+import graphlib
 import re
 import subprocess
 import sys
@@ -20,6 +21,22 @@ def imports(path: Path) -> set[str]:
         if isinstance(node, (ast.Import, ast.ImportFrom)):
             names += [getattr(node, "module", None) or "", *(alias.name for alias in node.names)]
     return {part for name in names for part in name.split(".")}
+
+
+def imported_modules(path: Path) -> set[Path]:
+    """Return the modules of the package that one imports anywhere, also only for their types."""
+    names = []
+    for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+        if isinstance(node, ast.ImportFrom):
+            names += [node.module or "", *(f"{node.module}.{alias.name}" for alias in node.names)]
+    files = {PACKAGE.parent.joinpath(*name.split(".")).with_suffix(".py") for name in names}
+    return {file for file in files if file.exists()}
+
+
+def test_no_modules_import_each_other() -> None:
+    graph = {path: imported_modules(path) for path in PACKAGE.rglob("*.py")}
+    assert PACKAGE / "keras/_table/_plan.py" in graph[PACKAGE / "keras/_table/_job.py"]
+    graphlib.TopologicalSorter(graph).prepare()  # raises CycleError, which lists a circle
 
 
 def test_the_shared_packages_import_no_framework_and_no_front_end() -> None:

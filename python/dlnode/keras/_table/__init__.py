@@ -1,5 +1,6 @@
 """Translates a model into dlnode's own layers, by a table of classes. Begin with _job, which has these parts:
 
+    _model                    the result of the translation, with its data and its state
     _inputs, _augment         the leading calls: preprocessing and augmentation
     _layers, _operations      the other calls as layers of the job, which _network collects
     _masks                    whether the job has Keras' masks

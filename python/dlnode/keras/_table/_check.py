@@ -5,7 +5,7 @@ import math
 from collections.abc import Iterator
 from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import keras
 import numpy as np
@@ -19,12 +19,10 @@ from dlnode.keras import _variables
 from dlnode.keras._data._batches import Batch, for_layers
 from dlnode.keras._table._check_step import StepCheck, entries_of
 from dlnode.keras._table._differences import comparable_logs
+from dlnode.keras._table._model import TranslatedModel
 from dlnode.keras._table._questions import ask, values_of
 from dlnode.keras._table._reference import KerasSteps
 from dlnode.keras._versions import REFERENCE
-
-if TYPE_CHECKING:
-    from dlnode.keras._table._job import Translation
 
 _OUTPUTS = "step/outputs.npy"
 _FEWEST_SAMPLES = 2  # which show whether the outputs vary
@@ -36,7 +34,7 @@ _SATURATION = 0.45
 _GAIN_EXPONENTS = -10.0, 30.0  # the range in which a gain is searched by bisection
 
 
-def check(t: Translation, directory: Path) -> list[str]:
+def check(t: TranslatedModel, directory: Path) -> list[str]:
     """Raise TranslationError unless both agree. Return the names of the values in the job's history."""
     size = min(FEW_SAMPLES, max(_FEWEST_SAMPLES, t.training.batch_size))  # memory may be why a batch is small
     batch = for_layers(t.training.first.map(lambda array: array[:size]))
@@ -47,7 +45,7 @@ def check(t: Translation, directory: Path) -> list[str]:
     return _compare(t, batch, directory)
 
 
-def _compare(t: Translation, batch: Batch, directory: Path) -> list[str]:
+def _compare(t: TranslatedModel, batch: Batch, directory: Path) -> list[str]:
     _variables.save(directory / _job_file.WEIGHTS, t.start())
     (directory / "step").mkdir()  # for results, which beside the batch would count as data
     steps = KerasSteps(t, batch)
@@ -124,7 +122,7 @@ def _compare_amplified(test: _TestCheck) -> None:
 
 
 @contextlib.contextmanager
-def _random_heads(t: Translation, gain: float) -> Iterator[None]:
+def _random_heads(t: TranslatedModel, gain: float) -> Iterator[None]:
     saved = []
     for output in t.objectives.outputs:
         layers = [call.operation for call in t.trace.leading_to(output.tensor) if hasattr(call.operation, "kernel")]

@@ -3,7 +3,6 @@
 If Keras is right, the step is traced. If that is an error of Keras or its backend, the user gets a warning.
 """
 
-from typing import TYPE_CHECKING
 
 import keras
 
@@ -14,16 +13,14 @@ from dlnode.keras._data._calls import is_custom, is_masked
 from dlnode.keras._data._differences import warn_of_unknown_length
 from dlnode.keras._objects import describe
 from dlnode.keras._optimizer import warn_of_repeated_indices
+from dlnode.keras._table._model import TranslatedModel
 from dlnode.keras._table._network import RECURRENT
 from dlnode.keras._versions import NEWEST_KERAS, REFERENCE, keras_release
-
-if TYPE_CHECKING:
-    from dlnode.keras._table._job import Translation
 
 _COMMON_NAMES = {"count", "total", "variables"}  # by which code means something else, unless it reaches a metric
 
 
-def refuse_other_gradients(t: Translation, refusals: Refusals) -> None:
+def refuse_other_gradients(t: TranslatedModel, refusals: Refusals) -> None:
     """Refuse the rare layers whose gradients at ties and kinks are not those of the backend."""
     backend = keras.backend.backend()
     for call in t.trace.calls:
@@ -37,7 +34,7 @@ def refuse_other_gradients(t: Translation, refusals: Refusals) -> None:
             require(not (is_leaky and backend == "jax"), "activation=leaky_relu is not supported")
 
 
-def refuse_compiled_preprocessing(t: Translation, refusals: Refusals) -> None:
+def refuse_compiled_preprocessing(t: TranslatedModel, refusals: Refusals) -> None:
     """Refuse own code in Python's preprocessing if TensorFlow would compile it. XLA gives a seed other numbers."""
     if keras.backend.backend() == "tensorflow" and t.model.jit_compile:
         for call in t.inputs.preprocessing:
@@ -45,7 +42,7 @@ def refuse_compiled_preprocessing(t: Translation, refusals: Refusals) -> None:
                 require(not is_custom(call.operation), "with jit_compile, a leading custom layer is not supported")
 
 
-def refuse_read_metrics(t: Translation, refusals: Refusals) -> None:
+def refuse_read_metrics(t: TranslatedModel, refusals: Refusals) -> None:
     """Refuse a callback whose code names the variables of a metric. The nodes report only a metric's result."""
     metrics = t.objectives.trackers.values()
     attributes = (pair for metric in metrics for pair in vars(metric).items())
@@ -59,20 +56,20 @@ def refuse_read_metrics(t: Translation, refusals: Refusals) -> None:
             require(not read, f"its use of {' and '.join(read)} is not supported")
 
 
-def _has_other_masked_metrics(t: Translation) -> bool:
+def _has_other_masked_metrics(t: TranslatedModel) -> bool:
     """Report whether this Keras counts the padding in its metrics, as it did by mistake before 3.12."""
     has_masked_metrics = any(is_masked(output.tensor) and output.fields["metrics"] for output in t.objectives.outputs)
     return has_masked_metrics and keras_release() < (3, 12)
 
 
-def comparable_logs(t: Translation) -> list[str]:
+def comparable_logs(t: TranslatedModel) -> list[str]:
     """Return the keys of the logs that must be those of Keras. Its R2Score is inexact for targets that hardly vary."""
     if _has_other_masked_metrics(t):
         return ["loss"]
     return [key for key, metric in t.objectives.trackers.items() if not isinstance(metric, keras.metrics.R2Score)]
 
 
-def warn_of_differences(t: Translation) -> None:
+def warn_of_differences(t: TranslatedModel) -> None:
     backend = keras.backend.backend()
     if keras_release() > NEWEST_KERAS:
         tested = ".".join(map(str, NEWEST_KERAS))
@@ -90,7 +87,7 @@ def warn_of_differences(t: Translation) -> None:
     _warn_of_data(t)
 
 
-def _warn_of_tensorflow(t: Translation) -> None:
+def _warn_of_tensorflow(t: TranslatedModel) -> None:
     if len(t.objectives.outputs) > 1 and t.has_short_batch:
         warn(
             "with TensorFlow, the logged loss of each output gives a short last batch the weight of a full one. "
@@ -98,7 +95,7 @@ def _warn_of_tensorflow(t: Translation) -> None:
         )
 
 
-def _warn_of_data(t: Translation) -> None:
+def _warn_of_data(t: TranslatedModel) -> None:
     warn_of_unknown_length(t)
     if t.validation and any(type(call.operation) is keras.layers.RandomCrop for call in t.inputs.preprocessing):
         warn("in validation, dlnode crops the center for RandomCrop, but this Keras may keep the whole image")

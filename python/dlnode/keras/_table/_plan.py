@@ -2,22 +2,19 @@
 
 import math
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from dlnode._json import Json
 from dlnode._refusals import Refusals, require
 from dlnode._run._pooling import Pooling
 from dlnode.keras._arguments import Sizing
 from dlnode.keras._pooling import is_sgd, settings
+from dlnode.keras._table._model import TranslatedModel
 from dlnode.keras._table._questions import ask
-
-if TYPE_CHECKING:
-    from dlnode.keras._table._job import Translation
 
 _LARGEST_BATCH = 1 << 16  # in a feed, unless the first ones are larger or each sample of a batch needs memory
 
 
-def plan(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
+def plan(t: TranslatedModel, job: Json, sizing: Sizing, directory: Path) -> Json:
     """Return the answer of `dlnode job plan`. `directory` has that of the check."""
     if t.pooling:
         return _pooled(t, t.pooling, job, sizing, directory)
@@ -27,7 +24,7 @@ def plan(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
     return ask(t, directory, job | passes, "plan", f"--machines={sizing.machines}", sizing.link_flag)
 
 
-def _pooled(t: Translation, pooling: Pooling, job: Json, sizing: Sizing, directory: Path) -> Json:
+def _pooled(t: TranslatedModel, pooling: Pooling, job: Json, sizing: Sizing, directory: Path) -> Json:
     """Return the plan for whole batches, and adapt the job to it. A local step keeps the program's own rate."""
     question = job | t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
     job["model"] = question["model"] = [_for_pooling(layer, pooling) for layer in job["model"]]
@@ -54,7 +51,7 @@ def _for_pooling(layer: Json, pooling: Pooling) -> Json:
     return {"batch_normalization": unsynchronized | {"momentum": pooling.momentum(fields["momentum"])}}
 
 
-def _split(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
+def _split(t: TranslatedModel, job: Json, sizing: Sizing, directory: Path) -> Json:
     """Return the plan that keeps the batch. If it divides a normalized batch, synchronize the job's layers."""
     # This plan needs only the shapes of the data, and the check's batch opens faster.
     question = job | t.model_job(path="check", **({"validation": "check"} if t.validation else {}))
@@ -71,7 +68,7 @@ def _split(t: Translation, job: Json, sizing: Sizing, directory: Path) -> Json:
     return answer
 
 
-def largest_batch(t: Translation, job: Json) -> int:
+def largest_batch(t: TranslatedModel, job: Json) -> int:
     is_synchronized = any(fields.get("synchronized") for layer in job["model"] for fields in layer.values())
     if t.pooling and t.training.fed and has_batch_statistics(job["model"]):  # a larger batch would be cut in pieces
         return t.probed_batch
@@ -84,7 +81,7 @@ def has_batch_statistics(layers: list[Json]) -> bool:
     return any(_synchronized(layer) is not layer for layer in layers)
 
 
-def refuse_uneven_batches(t: Translation, sizing: Sizing, refusals: Refusals) -> None:
+def refuse_uneven_batches(t: TranslatedModel, sizing: Sizing, refusals: Refusals) -> None:
     """Pooled layers have one size for all batches, and would normalize the pieces of a larger one."""
     is_uneven = t.training.fed and t.training.fed.is_uneven
     with refusals.about("machines="):

@@ -1,19 +1,16 @@
 """Asks the program about the job of a translated model, without training it."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode._run import _job_file
 from dlnode._run._child import ProgramError
 from dlnode._run._process import INVALID_JOB, query
-
-if TYPE_CHECKING:
-    from dlnode.keras._table._job import Translation
+from dlnode.keras._table._model import TranslatedModel
 
 
-def ask(t: Translation, directory: Path, job: Json, command: str, *arguments: str) -> Json:
+def ask(t: TranslatedModel, directory: Path, job: Json, command: str, *arguments: str) -> Json:
     """Run `dlnode job COMMAND`. An invalid job is a refusal, in which the layers have the names of Keras."""
     _job_file.write_job(directory / "job.yaml", job, t.net.origins)
     try:

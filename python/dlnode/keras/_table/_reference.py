@@ -3,7 +3,7 @@
 import contextlib
 import importlib
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import keras
 import numpy as np
@@ -16,10 +16,8 @@ from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._calls import call_model
 from dlnode.keras._data._leading import to_backend
 from dlnode.keras._table._augment import RANDOM_LAYERS
+from dlnode.keras._table._model import TranslatedModel
 from dlnode.keras._variables import Tensor
-
-if TYPE_CHECKING:
-    from dlnode.keras._table._job import Translation
 
 PENALTY = "penalty:"  # begins the name of the part of a gradient that the tensor's regularizer adds
 
@@ -31,7 +29,7 @@ Results = tuple[Arrays, Arrays]  # of a step, by their names: its tensors, and i
 class KerasSteps:
     """The steps on one batch, as functions of the weights. These have the job's names and the shapes of Keras."""
 
-    def __init__(self, t: Translation, batch: Batch) -> None:
+    def __init__(self, t: TranslatedModel, batch: Batch) -> None:
         self.t, self.model, self.batch = t, t.model, batch
         self.variables = {name: tensor.variable for name, tensor in t.tensors.items()}
         self.learned = [name for name, tensor in t.trained.items() if tensor.variable.trainable]

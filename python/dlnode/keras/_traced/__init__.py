@@ -4,6 +4,7 @@
 
 Begin with _job, which has these parts:
 
+    _model                    the result of tracing, with its data, its state and its logs
     _obstacles                what a trace would not include
     _front, _batches          the leading lookups, which Keras runs; a batch as a step takes it
     _capture                  the program, from these parts:

@@ -4,7 +4,6 @@ import json
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import keras
 
@@ -18,13 +17,11 @@ from dlnode.keras._data._batches import Batch, rows
 from dlnode.keras._data._differences import warn_of_unknown_length
 from dlnode.keras._optimizer import warn_of_repeated_indices
 from dlnode.keras._traced._capture import Captured
+from dlnode.keras._traced._model import TracedModel
 from dlnode.keras._traced._probe import Probe, probe
 
-if TYPE_CHECKING:
-    from dlnode.keras._traced._job import Tracing
 
-
-def check_traced(t: Tracing, directory: Path) -> Json:
+def check_traced(t: TracedModel, directory: Path) -> Json:
     """Raise TranslationError unless all steps agree. Return the plan of the batch, as `dlnode job plan` does."""
     directory.mkdir(parents=True)
     file = t.file | {"steps": [t.step("train", t.example.size)]}
@@ -69,7 +66,7 @@ def _compare(captured: Captured, kind: str, prepared: Probe, directory: Path) ->
         raise TranslationError(f"the check on the first batch: {what} from that of Keras' {kind}_step. {versions}")
 
 
-def warn_of_tracing(t: Tracing) -> None:
+def warn_of_tracing(t: TracedModel) -> None:
     captured = t.captured
     if captured.is_mixed_precision:
         warn("dlnode ignores the policy of mixed precision, and trains in float32")

@@ -9,7 +9,6 @@ The run then continues with its own program.
 import hashlib
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import keras
 import numpy as np
@@ -26,9 +25,7 @@ from dlnode.keras import _optimizer, _private, _versions
 from dlnode.keras._arguments import Sizing
 from dlnode.keras._converted import job_seed
 from dlnode.keras._data._batches import Batch
-
-if TYPE_CHECKING:
-    from dlnode.keras._traced._job import Tracing
+from dlnode.keras._traced._model import TracedModel
 
 VERSION = 3  # of a run whose key is the hash of its arguments
 HASHED_PROGRAMS = 2  # the version whose key hashed the job with its program, and so says nothing today
@@ -42,11 +39,11 @@ _STATE_TOLERANCE = 0.01
 _MOMENT = 1e-4
 
 
-def key(t: Tracing, job: Json, sizing: Sizing) -> str:
+def key(t: TracedModel, job: Json, sizing: Sizing) -> str:
     return hashlib.sha256(json.dumps(_arguments(t, job, sizing, step=0), sort_keys=True).encode()).hexdigest()
 
 
-def _arguments(t: Tracing, job: Json, sizing: Sizing, step: int) -> Json:
+def _arguments(t: TracedModel, job: Json, sizing: Sizing, step: int) -> Json:
     """Return what identifies a fit apart from its steps. A change to this needs a new VERSION."""
     arrays = job["data"]["arrays"]
     arguments = {
@@ -67,14 +64,14 @@ def _arguments(t: Tracing, job: Json, sizing: Sizing, step: int) -> Json:
     return dict(json.loads(_job_file.encode(arguments)))
 
 
-def _even_sizes(t: Tracing, steps: list[Json]) -> list[list[object]]:
+def _even_sizes(t: TracedModel, steps: list[Json]) -> list[list[object]]:
     """Return the kind and the batch size of some steps, without those of a feed whose sizes may be random."""
     sources = {"train": t.training, "test": t.validation}
     uneven = [kind for kind, source in sources.items() if source and source.fed and source.fed.is_uneven]
     return sorted([step["kind"], step["batch_size"]] for step in steps if step["kind"] not in uneven)
 
 
-def has_stored_arguments(t: Tracing, job: Json, sizing: Sizing, run: Run) -> bool:
+def has_stored_arguments(t: TracedModel, job: Json, sizing: Sizing, run: Run) -> bool:
     """Compare a call with those of its arguments that the files of a run of the version HASHED_PROGRAMS show."""
     stored = _job_file.read(run.path / "job.yaml")
     if "program" not in stored:
@@ -104,7 +101,7 @@ def has_stored_arguments(t: Tracing, job: Json, sizing: Sizing, run: Run) -> boo
     )
 
 
-def has_same_steps(t: Tracing, file: Json, run: Run, directory: Path) -> bool:
+def has_same_steps(t: TracedModel, file: Json, run: Run, directory: Path) -> bool:
     """Report whether the program of a run, which has the variables of a traced model, computes that model's steps."""
     if {step["kind"] for step in file["steps"]} != t.examples.keys():
         return False
@@ -118,13 +115,13 @@ def has_same_steps(t: Tracing, file: Json, run: Run, directory: Path) -> bool:
         return False
 
 
-def _has_same_samples(t: Tracing, stored: Json) -> bool:
+def _has_same_samples(t: TracedModel, stored: Json) -> bool:
     """Compare the shapes of the samples. Nothing else identifies the fed data in the run of an earlier release."""
     tensors = t.captured.tensors(t.examples[stored["kind"]])
     return [tensor.shape[1:] for tensor in tensors] == [shape[1:] for shape in t.batch_shapes(stored)]
 
 
-def _batch_for(t: Tracing, stored: Json) -> Batch:
+def _batch_for(t: TracedModel, stored: Json) -> Batch:
     """Return the first batch in the shapes of a stored step. Those of fed data may differ in each process."""
     example, shapes = t.examples[stored["kind"]], t.batch_shapes(stored)
     has_same_axes = [tensor.ndim for tensor in t.captured.tensors(example)] == list(map(len, shapes))
@@ -135,7 +132,7 @@ def _batch_for(t: Tracing, stored: Json) -> Batch:
     return Batch(*keras.tree.pack_sequence_as(tuple(example), resized))
 
 
-def _is_same(t: Tracing, stored: Json, may_differ: bool, directory: Path) -> bool:
+def _is_same(t: TracedModel, stored: Json, may_differ: bool, directory: Path) -> bool:
     traced = t.step_for(stored["kind"], _batch_for(t, stored))
     old, new = stored["function"], traced["function"]
     if stored["logs"] != traced["logs"] or old["inputs"] != new["inputs"]:
@@ -148,7 +145,7 @@ def _is_same(t: Tracing, stored: Json, may_differ: bool, directory: Path) -> boo
     return all(_agree(t, stored, traced, later, directory / str(later)) for later in (0, LATER_STEP))
 
 
-def _agree(t: Tracing, stored: Json, traced: Json, later: int, directory: Path) -> bool:
+def _agree(t: TracedModel, stored: Json, traced: Json, later: int, directory: Path) -> bool:
     """Report whether two steps give the same logs and next state for the first batch, some steps after the start."""
     entries = t.captured.state.entries
     state = with_later_optimizers(entries, t.captured.state.read(), later, _MOMENT)
