@@ -26,7 +26,7 @@ def page():
 [`dlnode.keras.fit`](../guides/coming-from-keras.md) translates these classes and arguments. Any other argument must
 have its default, apart from names, seeds, initializers and `trainable`. Regularizers may be `L1`, `L2` or `L1L2`. For
 anything else, and with [`device=`](../guides/gpus.md#keras), it
-[traces the step](../guides/coming-from-keras.md#traced-steps).
+[traces the step](keras-fit.md#traced-steps).
 
 ## Layers
 
