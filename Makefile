@@ -186,10 +186,6 @@ RECORDED_JOBS = -run 'RecordedBits/^(cnn|lstm)$$|NamesTheseBits' ./internal/engi
 arm64-core: ## the part of arm64 that checks the golden results of the kernels and optimizers
 	$(ON_ARM) -skip './^generic$$' $(RECORDED)
 
-.PHONY: arm64-bits
-arm64-bits: arm64-core ## the part of arm64 that checks recorded bits, those of the test jobs too
-	$(ON_ARM) -run 'Recorded|NamesTheseBits' ./shard ./dataset ./tune ./nn ./internal/engine/step
-
 .PHONY: oldcpus
 oldcpus: ## check the golden results on older amd64 processors, emulated (needs qemu-user-static)
 	$(call ON_AMD64,Nehalem) $(RECORDED)
@@ -374,16 +370,30 @@ KERAS_END_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data 
 keras: ## the Python package beside Keras and PyTorch; PYTESTFLAGS='--seeds 100:200' (needs python3 with venv)
 	$(MAKE) --jobs=2 --output-sync keras-jax torch keras-tensorflow keras-ends keras-hub sklearn
 
+# These reach each way between Keras and the program: both conversions, stored and fed data, callbacks and stored runs.
+KERAS_CORE_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data device device_option feed files guest \
+	layers layout legend manual options planning program random_programs runs tracing upgrade waits)) --seeds 0:2
+TENSORFLOW_CORE_TESTS = python/tests/test_{tensorflow,ties}.py python/tests/test_tracing.py::test_a_step_in_tensorflow
+
+.PHONY: keras-core
+keras-core: ## the part of keras that a merge waits for
+	$(MAKE) --jobs=2 --output-sync torch keras-jax keras-tensorflow sklearn PYTESTFLAGS='-m "not long"' \
+		JAX_TESTS='$(KERAS_CORE_TESTS)' TENSORFLOW_TESTS='$(TENSORFLOW_CORE_TESTS)'
+
+JAX_TESTS = python/tests --ignore python/tests/test_sklearn.py --ignore python/tests/torch
+
 .PHONY: keras-jax
 keras-jax: build bin/.keras/installed ## the part of keras with JAX
-	KERAS_BACKEND=jax $(PYTEST) python/tests --ignore python/tests/test_sklearn.py --ignore python/tests/torch $(PYTESTFLAGS)
+	KERAS_BACKEND=jax $(PYTEST) $(JAX_TESTS) $(PYTESTFLAGS)
+
+TENSORFLOW_TESTS = python/tests/test_{capture_tensorflow,losses,tensorflow,ties,traced_programs}.py \
+	python/tests/test_pooling{,_tensorflow}.py \
+	python/tests/test_check{,_table,_tensorflow}.py python/tests/test_{,upgrade_}batches.py \
+	python/tests/test_table.py::test_preprocessing python/tests/test_tracing.py::test_a_step_in_tensorflow
 
 .PHONY: keras-tensorflow
 keras-tensorflow: build bin/.keras/installed ## the part of keras with TensorFlow
-	KERAS_BACKEND=tensorflow $(PYTEST) python/tests/test_{capture_tensorflow,losses,tensorflow,ties,traced_programs}.py \
-		python/tests/test_pooling{,_tensorflow}.py \
-		python/tests/test_check{,_table,_tensorflow}.py python/tests/test_{,upgrade_}batches.py \
-		python/tests/test_table.py::test_preprocessing python/tests/test_tracing.py::test_a_step_in_tensorflow
+	KERAS_BACKEND=tensorflow $(PYTEST) $(TENSORFLOW_TESTS)
 
 .PHONY: keras-ends
 keras-ends: build $(addprefix bin/.keras/keras-,$(KERAS_ENDS)) ## the part of keras with the oldest Keras

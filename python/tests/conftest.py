@@ -18,7 +18,7 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "traced: fit may trace the step of a model that the table refuses")
-    config.addinivalue_line("markers", "long: only `make keras-rest` runs it, as a check before a release")
+    config.addinivalue_line("markers", "long: `make keras-core` leaves it out")
 
 
 def pytest_terminal_summary(terminalreporter):

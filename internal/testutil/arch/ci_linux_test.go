@@ -96,8 +96,8 @@ func stagesWith(result, output string) (stages []string) {
 func TestCIReportsEachFailureAndRunsTheOtherStages(t *testing.T) {
 	for _, c := range []struct{ env, args, passed, failed, says string }{
 		{"", "quick", "tools build test demo race-core arm64-core lint data", "", "ok  \ta/package"},
-		{"", "", "tools build test test-rest demo browser chaos tensorboard onnx keras ptxas race-cluster " +
-			"arm64-bits amd64 lint packages bench data", "", "all stages passed"},
+		{"", "", "tools build test test-rest demo browser chaos tensorboard onnx keras-core race-core " +
+			"arm64-core lint packages ptxas bench data", "", "all stages passed"},
 		{"", "arm64 race lint race", "tools race arm64 lint data", "", "all stages passed"},
 		{"FAIL=lint oldcpus", "lint race amd64 arm64", "tools race arm64 data", "amd64 lint", "trouble in oldcpus"},
 		{"FAIL=build", "build demo bench", "tools bench data", "build demo", "trouble in build"}, // not their last step
