@@ -30,7 +30,7 @@ type jobStatesCommand struct {
 }
 
 // A stateRequest asks for the state after a step. The answer has the key "dir" with a checkpoint.
-// With LogsAfter, it has the key "logs" instead, with the values that batch_logs reports.
+// With LogsAfter, it has the keys "logs" and "results" instead, with the values and results that batch_logs reports.
 type stateRequest struct {
 	Step    uint64         `json:"step"`
 	From    string         `json:"from"`    // a checkpoint that replaces the last answer or the initial state
@@ -108,7 +108,10 @@ func (cmd *jobStatesCommand) answer(ctx context.Context, request stateRequest) (
 	}
 	if request.LogsAfter > 0 {
 		logs, err := step.LogsAfter(ctx, cmd.run, request.LogsAfter)
-		return map[string]any{"logs": logs}, err
+		if err != nil {
+			return nil, err
+		}
+		return map[string]any{"logs": logs, "results": step.LastResults(cmd.run)}, nil
 	}
 	state, err := step.StateAfter(ctx, cmd.run, request.Step)
 	if err != nil {

@@ -33,6 +33,11 @@ type BatchLog struct {
 	Validation bool     `json:"validation,omitempty"` // whether the batch has validation samples
 	Last       bool     `json:"last,omitempty"`       // whether it ends the training or the validation of its epoch
 	Values     []Number `json:"values"`               // running means of the loss and the metrics, as in Result.Scalars
+
+	// Results has the elements of the tensors that the step of a program returns to the writer of its feed. If they are
+	// large, they are in a file of the directory checkpoints/epoch-states/results instead, which the reader deletes.
+	Results     []byte `json:"results,omitempty"`
+	ResultsFile string `json:"results_file,omitempty"` // its name, which ends in its CRC-32
 }
 
 // EpochState locates the state after an epoch and its validation, before any best weights are restored.

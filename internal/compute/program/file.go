@@ -45,6 +45,9 @@ type Step struct {
 	Kind      Kind     `json:"kind"`
 	BatchSize int      `json:"batch_size"`
 	Logs      []string `json:"logs"` // the unique names of the outputs that follow the state
+	// Results is the number of the last logs that go to the writer of a feed as they are. They may have any size, and
+	// are no part of a state or a history. A job that pools batches gives each a first axis, with a row for each batch.
+	Results int `json:"results,omitempty"`
 	// Assertions has a message for each output after the logs, a float32 scalar. The step fails unless all are 0.
 	Assertions []string `json:"assertions,omitempty"`
 	// Pooled lists the gradients, which are float32 results of operations. In a job that pools several batches, each
@@ -152,6 +155,9 @@ func (s *Step) check(c *checker, state []Shape) error {
 		return err
 	}
 	if err := checkNames("log", s.Logs); err != nil {
+		return err
+	}
+	if err := inRange("results", s.Results, 0, len(s.Logs)); err != nil {
 		return err
 	}
 	if err := checkNames("assertion", s.Assertions); err != nil {

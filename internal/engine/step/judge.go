@@ -37,6 +37,7 @@ type Verdict struct {
 	Count       uint64       // samples, without skipped rows
 	GradSum     uint64       // of the ranks' integers, mod 2^64, before the all-reduce
 	Metrics     []float64    // loss and metrics of the step, as Task.Scalars; set by Commit
+	Results     []byte       // of a program's step, as in traced.Logs; set by Commit
 	Skip        bool         // the gradient is not finite, and the job has on_nonfinite: skip
 	SpotChecked bool         // ranks have computed the same microbatches, with equal results
 	RetryReason string       // set for a retry that Attempt.FaultRetries counts

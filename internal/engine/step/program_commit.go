@@ -18,7 +18,7 @@ func (*programTrainer) carriedLen(a *Attempt) int {
 	return a.program.step.CarriedLen()
 }
 
-// apply runs the update of an attempt's step, and sets vd.Metrics to its logs. A commit cannot fail, so an error
+// apply runs the update of an attempt's step, and gives the verdict its logs. A commit cannot fail, so an error
 // becomes a part of the state, and ends the run in the next attempt. A failure of the device ends only
 // this node, since the state is then lost.
 func (p *programTrainer) apply(s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
@@ -28,13 +28,13 @@ func (p *programTrainer) apply(s *State, a *Attempt, vd *Verdict, mean Gradient,
 	}
 	if err != nil {
 		s.Failure = fmt.Sprintf("step %d: %v", s.Step, err)
-		logs = slices.Repeat([]float64{math.NaN()}, len(p.Scalars))
+		logs.Scalars = slices.Repeat([]float64{math.NaN()}, len(p.Scalars))
 	}
-	vd.Metrics = logs
+	vd.Metrics, vd.Results = logs.Scalars, logs.Results
 }
 
 // updateProgram updates the variables where they are: on a device, or in the vectors.
-func (s *State) updateProgram(a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) ([]float64, error) {
+func (s *State) updateProgram(a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) (traced.Logs, error) {
 	start := a.program.start
 	start.State = s.ofProgram() // the attempt may have been computed on a copy
 	outcome := traced.Outcome{Gradient: mean.Dense, Trailers: vd.trailers, Carried: mean.Carried}
@@ -43,7 +43,7 @@ func (s *State) updateProgram(a *Attempt, vd *Verdict, mean Gradient, parallel P
 		return logs, err
 	}
 	if mean, err = mean.OnHost(); err != nil {
-		return nil, err
+		return traced.Logs{}, err
 	}
 	if s.updater == nil {
 		s.updater = &traced.Updater{}

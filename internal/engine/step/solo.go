@@ -262,6 +262,9 @@ func LogsAfter(ctx context.Context, r *Solo, batches uint64) (logs []report.Numb
 	return EpochMeans(r.task, s), nil
 }
 
+// LastResults returns Verdict.Results of the state change that [LogsAfter] has ended with.
+func LastResults(r *Solo) []byte { return r.verdict.Results }
+
 // next makes attempts at the next state change until one succeeds.
 func (r *Solo) next(ctx context.Context) error {
 	if err := r.state.Lost(); err != nil {

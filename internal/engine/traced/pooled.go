@@ -21,6 +21,7 @@ func (p *Program) pooledPlan(described *program.Step, f *program.Function) (*div
 		return nil, errors.New("it gives no gradient to an optimizer, so its batches cannot be pooled")
 	}
 	pooling := divide.Pooling{Batches: p.config.Pooled, Assertions: len(described.Assertions)}
+	pooling.Results = described.Results
 	for _, v := range p.variables {
 		pooling.State = append(pooling.State, v.Variable)
 	}

@@ -128,15 +128,15 @@ var ErrNotHeld = errors.New("the state is not on the device")
 
 // Update is like Updater.Update, for the held state. With isOnDevice, it takes the gradient and the carried values
 // that the last whole Share has left there, and not those of the outcome. After a *device.Failure, the state is lost.
-func (r *Resident) Update(s *Step, start Start, o Outcome, isOnDevice bool) ([]float64, error) {
+func (r *Resident) Update(s *Step, start Start, o Outcome, isOnDevice bool) (Logs, error) {
 	if !r.holds(start.State) {
-		return nil, ErrNotHeld
+		return Logs{}, ErrNotHeld
 	}
 	graphs, err := r.updateGraphs(context.Background(), s, nil)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.held.is(start.State) {
-		return nil, ErrNotHeld
+		return Logs{}, ErrNotHeld
 	}
 	if err == nil {
 		err = r.reserve(sizes{}, graphs...)
@@ -150,15 +150,15 @@ func (r *Resident) Update(s *Step, start Start, o Outcome, isOnDevice bool) ([]f
 	}
 	if errors.As(err, new(*device.Failure)) { // unless the state can be fetched, as it was before, it is lost
 		if err := r.fetch(); err != nil {
-			return nil, err
+			return Logs{}, err
 		}
 		r.drop(nil)
-		return nil, ErrNotHeld
+		return Logs{}, ErrNotHeld
 	}
 	if errors.Is(err, plain.ErrBound) {
-		return nil, ErrBound
+		return Logs{}, ErrBound
 	} else if err != nil {
-		return nil, err
+		return Logs{}, err
 	}
 	return s.logsOf(logs), nil
 }

@@ -25,7 +25,8 @@ type Step struct {
 	program    *Program
 	plan       *divide.Plan
 	ops        int      // of its function, with those of all bodies
-	scalars    []string // the names of the elements of its logs
+	scalars    []string // the names of the elements of its logs, without the results
+	logs       int      // the number of the logs that have these
 	keeps      []bool   // by variable, whether the step returns it unchanged
 	assertions []string // as in program.Step
 
@@ -85,7 +86,8 @@ func (s *Step) divide(described *program.Step) (err error) {
 	}
 	s.Batch, s.ops = f.Inputs[states:], countOps(f)
 	f = takingRows(f, states, s.BatchSize)
-	if s.scalars, err = scalarsOf(described.Logs, f.OutputShapes()[states:]); err != nil && !c.isProbe {
+	s.logs = len(described.Logs) - described.Results
+	if s.scalars, err = scalarsOf(described.Logs[:s.logs], f.OutputShapes()[states:]); err != nil && !c.isProbe {
 		return err
 	}
 	if c.Pooled > 0 {

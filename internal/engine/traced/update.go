@@ -31,12 +31,18 @@ type Updater struct {
 // A ParallelFor calls do with each index below n, on any threads.
 type ParallelFor = func(n int, do func(i int))
 
-// Update replaces the state of start by the next one, and returns the logs in the order of Program.Scalars. Those that
-// the step lacks are NaN. An error leaves the state unchanged: ErrBound, a failed assertion, or spoiled weights.
-func (u *Updater) Update(s *Step, start Start, o Outcome, parallel ParallelFor) ([]float64, error) {
+// Logs is what an update reports.
+type Logs struct {
+	Scalars []float64 // in the order of Program.Scalars; those that the step lacks are NaN
+	Results []byte    // the elements of the tensors that program.Step.Results counts, one tensor after another
+}
+
+// Update replaces the state of start by the next one. An error leaves the state unchanged: ErrBound, a failed
+// assertion, or spoiled weights.
+func (u *Updater) Update(s *Step, start Start, o Outcome, parallel ParallelFor) (Logs, error) {
 	logs, err := u.update(s, start, o, parallel)
 	if err != nil {
-		return nil, err
+		return Logs{}, err
 	}
 	return s.logsOf(logs), nil
 }
@@ -141,11 +147,11 @@ func (s *Step) storeState(start Start, slots, results []program.Tensor, parallel
 	return results
 }
 
-// logsOf returns the elements of a step's logs, as Update does. All NaNs have the bits that they get from JSON.
-func (s *Step) logsOf(logs []program.Tensor) []float64 {
+// logsOf copies the elements of a step's logs. All NaNs among the scalars have the bits that they get from JSON.
+func (s *Step) logsOf(logs []program.Tensor) Logs {
 	values := slices.Repeat([]float64{math.NaN()}, len(s.program.Scalars))
 	names := s.scalars
-	for _, log := range logs {
+	for _, log := range logs[:s.logs] {
 		for _, x := range log.Float64s() {
 			if i, isKnown := s.program.scalarIndex[names[0]]; isKnown && x == x {
 				values[i] = x
@@ -153,7 +159,11 @@ func (s *Step) logsOf(logs []program.Tensor) []float64 {
 			names = names[1:]
 		}
 	}
-	return values
+	var results []byte
+	for _, result := range logs[s.logs:] {
+		results = append(results, result.Data...)
+	}
+	return Logs{values, results}
 }
 
 // loopTeam is a kernel.Team on a ParallelFor.

@@ -27,6 +27,7 @@ type plan struct {
 	allPorts bool           // the pods of the run use any port
 	page     *livePage      // may be nil
 	outbox   *outbox.Outbox // nil unless the job has epoch states
+	copier   *resultsCopier // nil unless the job has batch logs
 	feed     *inbox.Store   // nil unless the job has a feed
 
 	// report receives each report before it is shown, and may change it. It may be nil.

@@ -110,6 +110,9 @@ func (c *client) train(ctx context.Context, l *local, node runner.Request) (resu
 		p.steps = 0
 	}
 	p.feed, p.settings.BatchLogs = l.feed, node.Job.BatchLogs
+	if node.Job.BatchLogs {
+		p.copier = &resultsCopier{to: outbox.ResultsIn(l.checkpoints)}
+	}
 	c.showsPastLogs = l.task.Feed.Calls
 	if node.Job.Checkpoint.EpochStates {
 		p.settings.EpochStates, p.settings.ShortHistory = true, node.Job.Checkpoint.ShortHistory

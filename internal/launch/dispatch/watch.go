@@ -87,6 +87,9 @@ func (w *watcher) poll(ctx context.Context, l *link) error {
 		if err := peer.JSON(ctx, host.CallPoll, request, &r.Report); err != nil {
 			return err
 		}
+		if err := w.fetchResults(ctx, peer, r.Lines); err != nil {
+			return err
+		}
 		past := w.offset < 0
 		w.offset, w.pause, last = request.Offset+int64(len(r.Lines)), 0, r
 		if r.Absent && r.Siblings != nil { // the lines of a directory that it takes over are old

@@ -44,6 +44,9 @@ func listOffers(dir rundir.Dir, o *Orders) ([]outbox.Offer, error) {
 }
 
 func (training) answer(_ context.Context, dir rundir.Dir, r pipe.Request) ([]byte, error) {
+	if isForResults(r) {
+		return answerResults(outbox.ResultsIn(dir.Checkpoints()), r)
+	}
 	offers, err := outbox.OpenOffers(checkpoint.OS(), dir.Checkpoints())
 	if err != nil {
 		return nil, err

@@ -159,14 +159,15 @@ type agent struct {
 	schedule        allreduce.Algorithm // of the last update; Auto before the first
 	scheduleIgnored bool                // the last group could not use Settings.AllReduce
 
-	report     *reporter
-	epochs     *epochWatcher // nil without Config.Epoch
-	trained    bool          // this incarnation has taken part in a step
-	losses     *losses
-	batchLogs  []report.BatchLog // that are not sent yet
-	base       *base
-	statusAt   time.Time // of the last Status
-	progressAt time.Time // of the last Progress line
+	report        *reporter
+	epochs        *epochWatcher // nil without Config.Epoch
+	trained       bool          // this incarnation has taken part in a step
+	losses        *losses
+	batchLogs     []report.BatchLog // that are not sent yet
+	batchLogBytes int               // of the results in these
+	base          *base
+	statusAt      time.Time // of the last Status
+	progressAt    time.Time // of the last Progress line
 
 	gossip     *cluster.Gossip
 	ip         atomic.Pointer[netip.Addr] // at which other nodes reach this machine; nil until it is known

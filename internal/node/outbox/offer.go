@@ -5,6 +5,8 @@
 // An offer is a checkpoint in a store of its own. A member does not advance past the end of an epoch until its offer
 // is gone. The command moves one offer of each epoch to its outbox as soon as that has room, and drops the others. So
 // the states arrive in order and without gaps, whichever nodes or disks are lost.
+//
+// The large [Results] of batches go to the same reader, but no member waits for that.
 package outbox
 
 import (

@@ -86,6 +86,7 @@ type (
 		Doubted    int           // of these, see Attempt.FaultRetries
 		Samples    uint64        // of all ranks
 		Means      []float64     // metrics of the step, as Task.Scalars; for a validation batch, those so far
+		Results    []byte        // as in step.Verdict
 		Epoch      *report.Epoch // set if it ended or evaluated an epoch
 		Took       time.Duration
 		Input      step.Input // of this rank

@@ -511,7 +511,7 @@ func (n *Node) reportCommit(now time.Time, vd *step.Verdict, own uint64) {
 		c.Units = a.Order[c.Range.Lo:c.Range.Hi]
 	}
 	if c.Applied || a.Fed != nil {
-		c.Means = vd.Metrics
+		c.Means, c.Results = vd.Metrics, vd.Results
 	}
 	n.emit(c)
 	if vd.Skip && !a.ValidatesBase() {

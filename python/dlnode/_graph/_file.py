@@ -22,6 +22,7 @@ class FileStep(NamedTuple):
     logs: list[str]
     function: Function  # (state..., batch tensors...) → (next state..., logs..., violations...)
     assertions: list[str]  # the message for each of the violations, a float32 scalar that must be 0
+    results: int = 0  # the number of the last logs that reach Python as they are, and no history
 
 
 def encode(state: Iterable[Entry], steps: Iterable[FileStep]) -> bytes:
@@ -39,7 +40,7 @@ def _step(step: FileStep) -> Json:
     assertions = [_printable(message, number) for number, message in enumerate(step.assertions)]
     numbers = _numbers(step.function)
     pooled = [numbers[op.results[0]] for op in step.function.ops if op.code == POOL]
-    optional = _without_zeros({"assertions": assertions, "pooled": pooled})
+    optional = _without_zeros({"results": step.results, "assertions": assertions, "pooled": pooled})
     return fields | optional | {"function": _function(step.function)}
 
 

@@ -26,6 +26,7 @@ type Pooling struct {
 	Batches int             // the most that a step pools
 
 	Assertions int // the number of the last outputs that are violations
+	Results    int // the number of the outputs before these that have a row for each batch, and are no mean
 }
 
 // GradientName is the Transfer.Name of the sums of Pooling.Summed.
@@ -55,7 +56,7 @@ func newPooledPlan(f *program.Function, p Pooling, version int) (*Plan, error) {
 	samples := f.Inputs[states].Dims[0]
 	guesses := numerics.GuessedPooling.In(version)
 	if guesses {
-		p.Assertions = 0 // they are treated as logs
+		p.Assertions, p.Results = 0, 0 // they are treated as logs
 	}
 	f = simplify(withSums(f, p.Summed, guesses))
 	if deferred, isChanged := deferProducts(f, 1); isChanged {
@@ -180,6 +181,15 @@ func (p *pooler) sum(v value, name string) value {
 // divided returns a tensor of floats, divided by a scalar.
 func (p *pooler) divided(v, divisor value) value {
 	return p.emit(p.to.apply(program.Divide, v, p.filled(p.to.shapes[v], divisor)))
+}
+
+// rows returns the value of each batch along a new first axis, also if all batches have the same.
+func (p *pooler) rows(v value, name string) value {
+	if p.isLocal(v) {
+		return p.gather(v, name)
+	}
+	dims := append([]int{p.Batches}, p.to.shapes[v].Dims...)
+	return p.emit(p.to.broadcast(v, dims, sequence(1, len(dims)-1)...))
 }
 
 // first returns the value that the first batch has.

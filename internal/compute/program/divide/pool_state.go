@@ -101,7 +101,7 @@ func (p *pooler) total(term value, name string) value {
 }
 
 // logs returns the outputs that follow the state. One that a batch computes from its next state, as the result of a
-// metric, is computed from the pooled state. Any other is the mean over the batches.
+// metric, is computed from the pooled state. Any other is the mean over the batches, unless it is a result.
 func (p *pooler) logs(next []value) []value {
 	changed := map[value]value{} // the next state, by output
 	for i, v := range next {
@@ -119,8 +119,11 @@ func (p *pooler) logs(next []value) []value {
 	logs := pick(pooled, p.from.Outputs[len(next):])
 	tested := p.from.Outputs[len(p.from.Outputs)-p.Assertions:]
 	copy(logs[len(logs)-p.Assertions:], pick(p.seen, tested)) // each batch must pass them with the values that it sees
+	endOfResults := len(logs) - p.Assertions
 	for i, log := range logs {
 		switch name := fmt.Sprint("log ", i); {
+		case endOfResults-p.Results <= i && i < endOfResults:
+			logs[i] = p.rows(log, name)
 		case !p.isLocal(log):
 		case p.to.shapes[log].Type.IsFloat():
 			logs[i] = p.divided(p.sum(log, name), p.count)
