@@ -17,6 +17,7 @@ import torch
 
 from dlnode._walk import is_installed, is_library, is_of_library, is_scalar
 from dlnode.torch import _private
+from dlnode.torch._trace._code import is_own_class
 from dlnode.torch._trace._reach import ABSENT, VARIABLE_OF_CLOSURE
 
 Key = tuple[int, Any]  # the id of a dictionary and a key of it, or the id of an object and None
@@ -145,7 +146,7 @@ class Reach:
                 self._add_place(name, module, name)
 
     def _enter(self, path: str, name: str, thing: Any) -> None:
-        if is_scalar(thing) or isinstance(thing, _CLOSED) or type(thing).__module__.startswith("dlnode."):
+        if is_scalar(thing) or isinstance(thing, _CLOSED) or is_own_class(type(thing)):
             return
         if isinstance(thing, (*_CONTAINERS, *_ADVANCING, torch.Tensor, np.ndarray)):
             self._add_part((id(thing), None), path, name, lambda: thing)

@@ -16,8 +16,8 @@ from dlnode.torch import _private
 from dlnode.torch._cuda._redirection import Redirection
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace import _tensors
-from dlnode.torch._trace._code import profiling
 from dlnode.torch._trace._numbers import Number
+from dlnode.torch._trace._observer import unobserved
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._tensors import tensors_in
 
@@ -197,7 +197,7 @@ def _stand_in_for(generator: torch.Generator) -> torch.Generator:
     """Return a generator on the CPU that lasts until one on a card is seeded again, which resets its offset."""
     identity = _private.identity_of(generator)
     if identity not in _stand_ins or not generator.get_offset():
-        with profiling(None):  # it is not the step that seeds it
+        with unobserved:  # it is not the step that seeds it
             _stand_ins[identity] = torch.Generator().manual_seed(generator.initial_seed())
         generator.set_offset(generator.get_offset() + _LEAST_OFFSET)
     return _stand_ins[identity]

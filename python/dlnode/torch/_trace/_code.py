@@ -1,19 +1,15 @@
-"""Looks at the user's Python code: which line runs, and what a step does that no object shows."""
+"""Looks at the user's Python code, to tell which of its lines runs or has caused something."""
 
 import ast
-import contextlib
 import dis
 import inspect
-import io
 import itertools
 import linecache
 import os
 import re
 import sys
-import time
 import types
-import warnings
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 import torch
@@ -22,8 +18,8 @@ import dlnode
 from dlnode._walk import is_installed
 
 _TORCH, _DLNODE = (os.path.dirname(str(package.__file__)) + os.sep for package in (torch, dlnode))
-_WARNINGS = warnings.__name__, "_py_warnings"  # the modules that write those
-_CLOCKS = {time.time, time.monotonic, time.perf_counter, time.time_ns, time.perf_counter_ns}
+_FRONT_ENDS = "transformers", "lightning"  # packages whose steps and objects are watched as those of any library
+_OF_FRONT_ENDS = tuple(_DLNODE + name + os.sep for name in _FRONT_ENDS)
 _TESTS_FOR_NAN = {"isnan", "isinf", "isfinite"}
 
 
@@ -54,6 +50,16 @@ def _line(frame: types.FrameType) -> Line:
 
 def is_users(file: str) -> bool:
     return not is_installed(file) and not file.startswith(("<frozen", "<string>", "<eval_with_key>"))
+
+
+def is_own_class(kind: type) -> bool:
+    """Report whether the objects of a class belong to dlnode, and so are no state of a step."""
+    package, _, inner = kind.__module__.partition(".")
+    return package == "dlnode" and inner.partition(".")[0] not in _FRONT_ENDS
+
+
+def is_own_code(code: types.CodeType) -> bool:
+    return code.co_filename.startswith(_DLNODE) and not code.co_filename.startswith(_OF_FRONT_ENDS)
 
 
 def users_line() -> Line:
@@ -117,62 +123,3 @@ def line_of(path: str, codes: Iterable[types.CodeType], step: Any) -> str:
                 return Line(code.co_filename, [code.co_firstlineno, *starts][-1]).quoted
     first = getattr(inspect.unwrap(step), "__code__", None)
     return (Line(first.co_filename, first.co_firstlineno) if first else users_line()).quoted
-
-
-class Observer:
-    """Sees each call that a step makes, as a profiler does."""
-
-    def __init__(self, see_built_in: Callable[[str, Any], None]) -> None:
-        self.see_built_in = see_built_in  # it gets the event and the function
-        self.codes: set[types.CodeType] = set()  # that have run
-        self.obstacle = ""  # describes the first effect that the nodes would not repeat
-
-    def observing(self) -> contextlib.AbstractContextManager[None]:
-        return profiling(self._see)
-
-    def allowing_effects(self) -> contextlib.AbstractContextManager[None]:
-        """Observe code that Python runs again for each batch."""
-        return profiling(self._see_code)
-
-    def _see_code(self, frame: types.FrameType, event: str, _: Any) -> None:
-        if event == "call":
-            self.codes.add(frame.f_code)
-
-    def _see(self, frame: types.FrameType, event: str, called: Any) -> None:
-        if event == "call":
-            self.codes.add(frame.f_code)
-        elif event != "return":
-            self.see_built_in(event, called)
-        if event == "c_call" and not self.obstacle:
-            is_write = called.__name__ == "write" and isinstance(called.__self__, io.IOBase)
-            if (called is print or is_write) and frame.f_globals.get("__name__") not in _WARNINGS:
-                self.obstacle = f"{Place.here()}: the step prints or writes a file. Do that in the loop"
-            elif called in _CLOCKS:
-                self.obstacle = f"{Place.here()}: the step reads the clock. Measure and log in the loop"
-
-    @property
-    def names(self) -> set[str]:
-        """Those of all attributes and variables that the step may have read."""
-        codes = [code for code in self.codes if not code.co_filename.startswith(_DLNODE)]
-        words = ((*code.co_names, *code.co_freevars, *code.co_consts) for code in codes)
-        return {word for each in words for word in each if isinstance(word, str)}
-
-    @property
-    def functions(self) -> list[tuple[str, int]]:
-        """Identifies the code of the user and of the optimizers that has run."""
-        codes = (code for code in self.codes if is_users(code.co_filename) or code.co_name == "zero_grad")
-        return sorted((code.co_name, code.co_firstlineno) for code in codes)
-
-
-@contextlib.contextmanager
-def profiling(function: Any) -> Iterator[None]:
-    """Replace this thread's profiler. One that is written in C, such as cProfile, needs its own method to return."""
-    before: Any = sys.getprofile()
-    sys.setprofile(function)
-    try:
-        yield
-    finally:
-        if before is None or callable(before):
-            sys.setprofile(before)
-        else:
-            before.enable()

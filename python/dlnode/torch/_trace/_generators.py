@@ -6,6 +6,7 @@ on: PyTorch's numbers are the same in each step, and become constants.
 """
 
 import contextlib
+import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -23,6 +24,7 @@ Key = list[int]  # a seed, and the two halves of a counter
 
 _SAVING = "get_state", "clone_state", "__reduce_ex__"
 _SEEDING = "manual_seed", "seed", "set_state", "__setstate__"
+_EVENTS = sys.monitoring.events
 
 
 def _bytes_of(generator: torch.Generator) -> bytes:
@@ -110,17 +112,16 @@ class Generators:
                 self._add(generator, None if generator.initial_seed() in self._seeds_of_cards else self._new_stream())
         return self._followed[identity]
 
-    def see(self, event: str, method: Any) -> None:
-        """Take an event of the profiler for a built-in function."""
-        generator, name = method.__self__, method.__name__
+    def see(self, event: int, generator: Any, name: str) -> None:
+        """Take an event of sys.monitoring for a built-in method of any object."""
         if name not in _SAVING and name not in _SEEDING or not isinstance(generator, torch.Generator):
             return
-        if event == "c_exception":
+        if event == _EVENTS.C_RAISE:
             self._failed_seeding = Place.here()
         elif generator.device.type != "cpu":
-            if event == "c_return" and name == "manual_seed":
+            if event == _EVENTS.C_RETURN and name == "manual_seed":
                 self._seeds_of_cards.add(generator.initial_seed())
-        elif event == "c_call":
+        elif event == _EVENTS.CALL:
             self._follow(generator)
         elif name in _SAVING:
             self._saved[_bytes_of(generator)] = self.stream_of(generator)

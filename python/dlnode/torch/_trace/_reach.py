@@ -25,6 +25,7 @@ import torch
 from dlnode._patching import without_collections
 from dlnode._walk import is_installed, is_library, is_of_library, is_scalar, nested_code
 from dlnode.torch import _private
+from dlnode.torch._trace._code import is_own_class
 from dlnode.torch._trace._numbers import Number, is_plain
 from dlnode.torch._trace._tensors import Key, key_of
 
@@ -298,7 +299,7 @@ class Snapshot:
                 self._hold(thing, base.__name__, Attributes(base), members)
         elif isinstance(thing, (torch.utils.data.Dataset, torch.utils.data.DataLoader)):
             self._enter_dataset(path, thing)
-        elif not isinstance(thing, _CLOSED) and not type(thing).__module__.startswith("dlnode."):
+        elif not isinstance(thing, _CLOSED) and not is_own_class(type(thing)):
             self._enter_object(path, thing)
 
     def _enter_tensor(self, path: str, tensor: torch.Tensor) -> None:

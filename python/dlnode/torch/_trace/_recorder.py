@@ -18,8 +18,9 @@ from dlnode.torch._rules import _complex, _indices, _layers, _matrices, _noise, 
 from dlnode.torch._rules._complex import Pair
 from dlnode.torch._rules._table import COMPLEX, NOISE, RANDOM, RULES, unsupported
 from dlnode.torch._rules._views import VIEWS, View
-from dlnode.torch._trace._code import Place, profiling, users_line
+from dlnode.torch._trace._code import Place, users_line
 from dlnode.torch._trace._generators import Generators, Stream
+from dlnode.torch._trace._observer import unobserved
 from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, HALVES, Tensors, dtype_of, tensors_in
 
 # No rule gets these.
@@ -121,7 +122,7 @@ class Recorder(Tensors, _private.DispatchMode):
             raise TranslationError(f"{Place.here()}: {reason}")
         if self._decomposing:
             return self._record(op, args, kwargs)
-        with profiling(None), _private.without_function_modes():
+        with unobserved, _private.without_function_modes():
             self.graph.origin = f"{_private.signature(op).name} at {users_line()}"
             try:
                 return self._record(op, args, kwargs)

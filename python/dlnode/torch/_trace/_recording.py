@@ -27,11 +27,12 @@ from dlnode.torch._rules._table import BATCH, NUMBER, POOLED, RANDOM, VARIABLE
 from dlnode.torch._trace import _arrays, _formulas, _functions, _memory, _numbers, _scalers, _tables
 from dlnode.torch._trace._arrays import NumPyArray
 from dlnode.torch._trace._batches import Batch, Opaque, clone_of, selects_trace, tensor_of
-from dlnode.torch._trace._code import Observer, Place, line_of
+from dlnode.torch._trace._code import Place, line_of
 from dlnode.torch._trace._conditions import FAILED_GUARD, Conditions, Outcomes
 from dlnode.torch._trace._formulas import Formulas, StandIn
 from dlnode.torch._trace._generators import Generators
 from dlnode.torch._trace._numbers import Number, is_plain
+from dlnode.torch._trace._observer import Observer
 from dlnode.torch._trace._optimizers import Optimizers
 from dlnode.torch._trace._reach import Scheduler, Snapshot, has_tensor_rates, numbers_in
 from dlnode.torch._trace._recorder import Recorder

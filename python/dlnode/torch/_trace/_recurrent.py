@@ -7,7 +7,8 @@ from torch import Tensor
 
 from dlnode.torch import _private
 from dlnode.torch._rules._recurrent import Layer
-from dlnode.torch._trace._code import profiling, users_line
+from dlnode.torch._trace._code import users_line
+from dlnode.torch._trace._observer import unobserved
 from dlnode.torch._trace._recorder import Recorder
 
 
@@ -37,7 +38,7 @@ class _Layer(torch.autograd.Function):
     def forward(context: Any, recorder: Recorder, function: Any, is_reversed: bool, count: int, *tensors: Any) -> Any:
         context.recorder, context.form = recorder, (function, is_reversed, count)
         context.save_for_backward(*tensors)
-        with profiling(None), recorder.paused():
+        with unobserved, recorder.paused():
             recorder.graph.origin = context.origin = f"{function.__name__} at {users_line()}"
             x, *rest = recorder.value(tensors)
             context.layer = Layer(function.__name__, x, rest[:count], rest[count:], is_reversed)
@@ -52,7 +53,7 @@ class _Layer(torch.autograd.Function):
         if torch.is_grad_enabled():
             return None, None, None, None, *_unrolled_gradients(context, gradients)
         recorder = context.recorder
-        with profiling(None), recorder.paused():
+        with unobserved, recorder.paused():
             recorder.graph.origin = context.origin
             real = torch.autograd.grad(context.results, context.inputs, gradients, retain_graph=True)
             arrays = context.layer.gradients(recorder.value(gradients))

@@ -341,6 +341,8 @@ class Tracer:
     def _step_scheduler(self, trace: Trace, phase: Phase, arguments: tuple[Any, ...]) -> None:
         """A scheduler may change more than the lifted numbers. The rest of the trace then holds only if it is new."""
         _private.mark_as_stepped(trace.optimizers)
+        if trace.optimizers and hasattr(phase.scheduler, "optimizer"):  # which may be a wrapper, as that of accelerate
+            _private.mark_as_stepped([phase.scheduler.optimizer])
         phase.scheduler.step(*arguments)
         if not self.watch.is_current():
             _, changed, _ = self.changes(self.watch)
