@@ -47,6 +47,19 @@ _CLOSED = logging.Logger, io.IOBase, types.ModuleType
 ABSENT: Any = object()
 VARIABLE_OF_CLOSURE = 0  # in place of the id of its cell, which a frame does not show
 
+_unwatched: set[int] = set()  # the ids of the objects that no snapshot enters
+
+
+@contextlib.contextmanager
+def not_watching(things: Collection[Any]) -> Iterator[None]:
+    """Keep snapshots out of some objects, on whichever path they are reached. No step may depend on their state."""
+    added = set(map(id, things)) - _unwatched
+    _unwatched.update(added)
+    try:
+        yield
+    finally:
+        _unwatched.difference_update(added)
+
 
 class Attributes:
     """Some attributes of an object that has no dictionary for them, with the interface of one."""
@@ -245,7 +258,7 @@ class Snapshot:
             path, thing = (optimizers if is_late else self._pending).popleft()
             if isinstance(thing, (torch.optim.Optimizer, Scheduler)) and not is_late:
                 optimizers.append((path, thing))
-            elif id(thing) not in self.objects:
+            elif id(thing) not in self.objects and id(thing) not in _unwatched:
                 self.objects[id(thing)] = path, thing
                 self._enter(path, thing)
 
