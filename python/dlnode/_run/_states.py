@@ -12,6 +12,7 @@ import os
 import shutil
 from pathlib import Path
 
+from dlnode._data._results import Reported
 from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._child import Child
@@ -111,12 +112,13 @@ class States:
         reported = Path(self._ask({"step": step})["dir"])
         return self._output.joinpath(*reported.parts[-2:])  # JSON spoils a path that is not UTF-8
 
-    def logs_after(self, step: int, batches: int) -> list[float]:
-        """Return the values that the nodes report after so many batches of the feed, by which they have done a step."""
+    def logs_after(self, step: int, batches: int) -> Reported:
+        """Return what the nodes report after so many batches of the feed, by which they have done a step."""
         if self.base_batches > self._logged:  # the base may have passed the process within a validation
             self.end_process()
         self._logged = batches
-        return list(map(float, self._ask({"step": step, "logs_after": batches})["logs"]))
+        answer = self._ask({"step": step, "logs_after": batches})
+        return Reported.of(answer["logs"], answer["results"])
 
     @property
     def _output(self) -> Path:

@@ -12,8 +12,6 @@ import math
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from typing import Any, NamedTuple
 
-import numpy as np
-
 from dlnode._data._blocks import Writer
 from dlnode._data._pace import Pace, Remedies
 from dlnode._graph._state import WEIGHT_ROLES
@@ -27,7 +25,7 @@ from dlnode.torch._lost import Lost
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._objects import Objects, Shown, Values
 from dlnode.torch._source import Source
-from dlnode.torch._trace import _audit, _memory
+from dlnode.torch._trace import _audit, _memory, _results
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._conditions import FAILED_GUARD
 from dlnode.torch._trace._steps import Variable
@@ -189,10 +187,9 @@ class Call:
 
     def _results_of(self, nodes: Nodes, update: Update) -> list[Any]:
         with self._waiting():
-            values = nodes.values(update.end - self._first)
-        rows = np.array(values).reshape(-1, nodes.form.room)
-        own = rows[: nodes.form.pooled] * len(update.batches)  # the nodes have divided them
-        return [taken.trace.result(taken.batch, own[row], rows[-1]) for row, taken in enumerate(update.batches)]
+            reported = nodes.values(update.end - self._first)
+        logged = _results.unpack([taken.trace.logged for taken in update.batches], reported, nodes.form.pooled)
+        return [taken.trace.result(taken.batch, vectors) for taken, vectors in zip(update.batches, logged)]
 
     def _pass(self, nodes: Nodes, update: Update) -> None:
         """Note that the loop gets the results of an update."""

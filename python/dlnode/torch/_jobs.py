@@ -41,13 +41,13 @@ from dlnode.torch._runs._old_journal import COMPARED_UPDATES, OldJournal
 from dlnode.torch._runs._replay import Replay
 from dlnode.torch._runs._slots import Form, Slot, State, digests_of
 from dlnode.torch._trace._changes import refusal
-from dlnode.torch._trace._steps import FILLER, MOST_LOGS, Layout, Step, Variable, idle_program
+from dlnode.torch._trace._results import room_for
+from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, idle_program
 from dlnode.torch._updates import Update
 
 __all__ = ["Demand", "Jobs", "OtherRulesError", "digests_of"]
 
-_LEAST_ROOM = 16  # for results, so that most steps of `evaluate` fit the run of a `train`
-_EVALUATED_BYTES, _EVALUATED_SAMPLES = 32 << 20, 1024  # of the batches for which a run has room, likewise
+_EVALUATED_BYTES, _EVALUATED_SAMPLES = 32 << 20, 1024  # so that most batches of `evaluate` fit the run of a `train`
 _CONSTANT_BYTES = 1 << 20  # of the tensors that `evaluate` reads beside those of the run, and that its program can have
 _HISTORY_VALUES = 200_000  # that the state of a run may collect, since it keeps the last results of each call
 
@@ -68,7 +68,6 @@ class Demand:
         self.variables = list(dict.fromkeys(variable for step in counts for variable in step.variables))
         self.written = {variable for step in counts for variable in step.writes}
         self.size = max(step.samples for step in counts)
-        self.room = max(_LEAST_ROOM, *(step.trace.room for step in counts))
         full = [step for step in reversed(counts) if step.samples == self.size]
         self.main = max(full, key=lambda step: (len(_trained(step)), counts[step]))
         self.example = next(t for update in updates for t in update.batches if t.trace is self.main.trace)
@@ -78,7 +77,7 @@ class Demand:
     def covers(self, update: Update) -> bool:
         """Report whether a later update needs no more."""
         for step in (step for step in update.steps if step not in self._covered):
-            has_room = step.samples <= self.size and step.trace.room <= self.room
+            has_room = step.samples <= self.size
             if not (has_room and set(self.variables).issuperset(step.variables) and self.written >= set(step.writes)):
                 return False
             self._covered.add(step)
@@ -104,7 +103,7 @@ class Jobs:
         self.pooling = Pooling(options.machines) if options.machines > 1 else None
         self.nodes: Nodes | None = None
         self._plans: dict[str, Json] = {}  # by the digest of a step
-        self._largest = self._room = 0  # that an earlier call has needed
+        self._largest = 0  # that an earlier call has needed
         self._said: set[str] = set()
         self._explained: set[Path] = set()  # the interrupted runs of which the user knows why they do not resume
         self._has_started = self._has_trained = False
@@ -162,10 +161,7 @@ class Jobs:
 
     def nodes_for(self, demand: Demand, seed: int | None) -> Nodes:
         """Return nodes that have begun an epoch for some updates."""
-        most = MOST_LOGS // (1 + self.pooling.batches) if self.pooling else MOST_LOGS
-        remedy = "Use smaller batches, or return less, such as a count in place of the outputs"
-        require(demand.room <= most, f"the step returns {demand.room - 1} values, want fewer than {most}. {remedy}")
-        self._largest, self._room = max(self._largest, demand.size), max(self._room, demand.room)
+        self._largest = max(self._largest, demand.size)
         demand.digests |= digests_of(set(self.lag.adopt()) & set(demand.variables))
         demand.digests |= {
             v: content.digest for v, content in self.lag.variables.items() if v in demand.digests and content.digest
@@ -263,7 +259,7 @@ class Jobs:
     def _places(self, nodes: Nodes, demand: Demand) -> dict[Variable, int] | None:
         """Return the slot of each variable, or None if the run cannot take the call."""
         form = nodes.form
-        if not nodes.is_idle or demand.room > form.room or demand.size > form.largest:
+        if not nodes.is_idle or demand.size > form.largest:
             return None
         if demand.is_training and (form.numerics != self._numerics(demand) or not self._has_rules_of(form)):
             return None
@@ -373,10 +369,10 @@ class Jobs:
         """Give the call of an earlier release the identity of this one, if they begin with the same results."""
         places, form = old.places(demand.variables), old.form
         has_slots = all(place is not None or v not in demand.written for v, place in zip(demand.variables, places))
-        fits = form.pooled == self.options.machines and demand.size <= form.size and demand.room <= form.room
+        fits = form.pooled == self.options.machines and demand.size <= form.size
         if not has_slots or not fits or not self._has_rules_of(form):
             return False
-        if not old.agrees_with(self._first_results(demand, identity, old), self._room):
+        if not old.agrees_with(self._first_results(demand, identity, old), form.room):
             return False
         if not _interrupted.take(self.workspace, old.run):
             return False
@@ -389,7 +385,7 @@ class Jobs:
         """Compute the first updates of a call on this machine."""
         if self.lag:
             self.lag.use("the script compares its call with that of an earlier release")
-        nodes, results = Nodes(*self._add_run(demand), Options()), {}
+        nodes, results = Nodes(*self._add_run(demand, old.form.room), Options()), {}
         places = {variable: index for index, variable in enumerate(demand.variables)}
         try:
             nodes.launch()
@@ -399,7 +395,7 @@ class Jobs:
             with contextlib.suppress(ProgramError):  # the call itself then reports that
                 for update in demand.updates:
                     nodes.send(update, update is demand.updates[-1], None)
-                    results[nodes.sent] = nodes.values(nodes.sent)
+                    results[nodes.sent] = nodes.values(nodes.sent).values
         finally:
             nodes.close()
             self.workspace.discard(nodes.run)
@@ -408,7 +404,7 @@ class Jobs:
     # New runs
 
     def _start(self, demand: Demand, is_repeated: bool) -> Nodes:
-        run, form = self._add_run(demand)
+        run, form = self._add_run(demand, room_for(self.options.machines))
         nodes: Nodes
         if self.shelf and is_repeated:
             self._say_once(f"taking the results of the calls that have finished before from {self.shelf.directory}")
@@ -436,7 +432,7 @@ class Jobs:
             say(f"if Python is killed, the machines keep a checkpoint and wait for its data. To stop them: {stop}")
         self._has_started = True
 
-    def _add_run(self, demand: Demand) -> tuple[Run, Form]:
+    def _add_run(self, demand: Demand, room: int) -> tuple[Run, Form]:
         plan, pooled, main = self._plan(demand), self.options.machines, demand.main
         if not demand.is_training and (ended := self._ended) and ended.part and demand.size <= ended.largest:
             # The last bits of the results must not depend on whether the nodes of that run are still up.
@@ -446,8 +442,8 @@ class Jobs:
         sample_bytes = max(1, sum(array.nbytes for array in arrays) // demand.size)
         largest = max(self._largest, min(_EVALUATED_SAMPLES, _EVALUATED_BYTES // sample_bytes))
         numerics = self._numerics(demand) if demand.is_training else []
-        calls = max(16, _HISTORY_VALUES // (self._room * (1 + pooled)))
-        form = Form(slots, demand.size, largest, self._room, pooled, plan["batch"]["microbatch"], calls, numerics)
+        calls = max(16, _HISTORY_VALUES // (room * (1 + pooled)))
+        form = Form(slots, demand.size, largest, room, pooled, plan["batch"]["microbatch"], calls, numerics)
 
         layout = Layout(form.entries, {variable: i for i, variable in enumerate(demand.variables)}, form.room, pooled)
         program = as_text(main.encode(layout) if demand.is_training else idle_program(layout, demand.size))

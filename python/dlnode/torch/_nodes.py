@@ -15,6 +15,7 @@ import numpy as np
 from dlnode._data import _blocks
 from dlnode._data._encoding import Flags, Tensors, hash_of
 from dlnode._data._further import Programs
+from dlnode._data._results import Reported, take_reported
 from dlnode._graph._file import as_text
 from dlnode._json import Json
 from dlnode._messages import say
@@ -27,6 +28,7 @@ from dlnode._run._workspace import Run
 from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json, short_hash
 from dlnode.torch._runs._journal import Journal
 from dlnode.torch._runs._slots import Form, Slot, State, digests_of, note_digests
+from dlnode.torch._trace._results import Words
 from dlnode.torch._trace._steps import Layout, Step, Variable, idle_program
 from dlnode.torch._updates import Update
 
@@ -125,10 +127,11 @@ class Nodes:
         """Give the nodes an update, unless an earlier process has."""
         seed = seed if self.journal.head.seed is None else self.journal.head.seed
         is_training = self.layout.kind == "train"
+        words = Words.of((taken.trace.logged for taken in update.batches), self.form.room, self.form.pooled)
         for row, (taken, step) in enumerate(zip(update.batches, update.steps)):
             arrays = step.arrays(taken.batch, taken.numbers, row, [seed or 0, 0, (update.first + row) << 32])
             flags = Flags.IS_LAST * (is_last and taken is update.batches[-1]) | Flags.VALIDATES * (not is_training)
-            program, computation = self._program(step)
+            program, computation = self._program(step, words)
             batch, numbers = self._divided(arrays, step.samples, program), arrays[len(step.trace.tensors) :]
             data, settings = short_hash(batch.part_hashes), short_hash(repr(taken.settings).encode())
             mark = Mark(data, self.form.part, encode_numbers(numbers), settings, computation, self.tracer, flags)
@@ -137,7 +140,7 @@ class Nodes:
         if is_last and is_training and self.writer.position.epoch == self.journal.epoch:
             self._write(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
 
-    def _program(self, step: Step) -> tuple[bytes, str]:
+    def _program(self, step: Step, words: Words) -> tuple[bytes, str]:
         """Return the program of a step, and a hash of what it computes."""
         layout = self.layout
         if step not in self._keys:
@@ -146,7 +149,7 @@ class Nodes:
             computation = hash_of_json([step.computation, list(map(self._indices.get, step.variables))])
             self._keys[step] = hash_of([repr([step.digest, places, layout.kind, epoch]).encode()]), computation
         key, computation = self._keys[step]
-        return self._programs.get(key, lambda: as_text(step.encode(layout))), computation
+        return self._programs.get((key, words), lambda: as_text(step.encode(layout, words))), computation
 
     def _divided(self, arrays: list[Any], samples: int, program: bytes) -> Tensors:
         own = b"" if program == self._main else program
@@ -174,7 +177,7 @@ class Nodes:
 
     # Results
 
-    def values(self, end: int) -> list[float]:
+    def values(self, end: int) -> Reported:
         """Wait for what the nodes report for an update. If that was lost with a node, this machine computes it."""
         try:
             return self._values(end)
@@ -183,19 +186,19 @@ class Nodes:
                 self._failure = end, str(error), error.returncode
             raise
 
-    def _values(self, end: int) -> list[float]:
+    def _values(self, end: int) -> Reported:
         while end not in self.journal.results and self._reported < end and not self._state:
             self.wait()
         if end not in self.journal.results:
             self._keep_checkpoint()
             steps = end if self.layout.kind == "train" else 1
-            self.journal.note_results(
+            self.journal.note_reported(
                 {end: self.states.logs_after(self.journal.first_step + steps, self._in_feed(end))}
             )
-        values = self.journal.results.pop(end)
-        while not values[0] > 0:  # the step has failed, and the program will say why
+        reported = self.journal.take(end)
+        while not reported.values[0] > 0:  # the step has failed, and the program will say why
             self.wait()
-        return values
+        return reported
 
     def _in_feed(self, end: int) -> int:
         """Return the number of all batches of the feed up to an update. An evaluation follows an idle step."""
@@ -226,9 +229,9 @@ class Nodes:
     def _take_logs(self, logs: list[Json]) -> None:
         wanted = self.journal.epoch, self.layout.kind == "test"
         own = (log for log in logs if (log["epoch"], bool(log.get("validation"))) == wanted)
-        if results := {log["batch"] + 1: list(map(float, log["values"])) for log in own}:
+        if results := {log["batch"] + 1: take_reported(self.run.path, log) for log in own}:
             self._reported = max(self._reported, *results)
-            self.journal.note_results(results)
+            self.journal.note_reported({end: reported for end, reported in results.items() if reported})
 
     def _take_progress(self, report: Json) -> None:
         self.journal.sync(only_if_due=True)

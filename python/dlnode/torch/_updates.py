@@ -34,7 +34,9 @@ class Update:
 
     @property
     def bytes(self) -> int:
-        return sum(tensor.nbytes for taken in self.batches for tensor in taken.batch.tensors)
+        """Those of its batches and of their results."""
+        fed = sum(tensor.nbytes for taken in self.batches for tensor in taken.batch.tensors)
+        return fed + sum(taken.trace.result_bytes for taken in self.batches)
 
     @property
     def end(self) -> int:

@@ -3,9 +3,10 @@
     call.json      the `Head`; it exists only while the call can be resumed
     call.batches   a line with the `Mark` of each batch that the feed has got
     call.results   a line with the values of each update that the nodes have reported
+    call.packed    the packed results, whose `Extent` such a line also has
 
-All are JSON. The checksum of a line also covers all batches before it. So a reader can skip any line that is corrupt,
-or that belongs to batches which a later process has replaced.
+The others are JSON. The checksum of a line also covers all batches before it. So a reader can skip any line that is
+corrupt, or that belongs to batches which a later process has replaced.
 """
 
 import contextlib
@@ -18,9 +19,11 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
+from dlnode._data._results import Reported
 from dlnode._json import Json
 from dlnode._run._workspace import replace_file
 from dlnode.torch._runs._identity import Fed, Identity, Mark, hash_of_json, short_hash
+from dlnode.torch._runs._packed import PACKED, Extent, PackedResults
 
 HEAD, BATCHES, RESULTS = "call.json", "call.batches", "call.results"
 
@@ -70,6 +73,8 @@ class Journal:
         self.directory, self.head = directory, head
         self.batches: list[Mark] = []  # that an earlier process has noted
         self.results: dict[int, list[float]] = {}  # by the number of batches up to their update's end
+        self._data: dict[int, bytes | Extent] = {}  # the packed results of these, in memory or in the file
+        self._packed = PackedResults(directory) if directory else None
         self.chain = [head.identity.key]  # a hash of the call up to each batch
         self.is_resumable = False
         self._synced_at = time.monotonic()
@@ -90,15 +95,17 @@ class Journal:
         for (index, fields), checksum in _lines(directory / BATCHES):
             if index < len(chain) and checksum == _checksum(chain[index], index, fields):
                 journal.batches[index:], chain[index + 1 :] = [Mark(*fields)], [checksum]
-        for (end, values), checksum in _lines(directory / RESULTS):
-            if end < len(chain) and checksum == _checksum(chain[end], end, values):
-                journal.results[end] = values
+        for (end, content), checksum in _lines(directory / RESULTS):
+            if end < len(chain) and checksum == _checksum(chain[end], end, content):
+                values, extent = content[0], Extent(*content[1]) if content[1] else None
+                if not extent or PackedResults(directory).has(extent):
+                    journal.results[end], journal._data[end] = values, extent or b""
         return journal
 
     def clear(self) -> None:
         """Remove the lines of the previous call."""
         if self.directory:
-            for name in BATCHES, RESULTS:
+            for name in BATCHES, RESULTS, PACKED:
                 (self.directory / name).unlink(missing_ok=True)
 
     def make_resumable(self) -> None:
@@ -127,11 +134,30 @@ class Journal:
             cause = f"batch {index} differs from the one that {self.directory} has trained on"
             raise ValueError(f"{cause}. To resume that call all the same, pass same_data=True. {restart}")
 
-    def note_results(self, results: dict[int, list[float]]) -> None:
-        self.results |= results
+    def note_reported(self, updates: dict[int, Reported]) -> None:
+        lines = []
+        for end, (values, data) in updates.items():
+            self.results[end], self._data[end] = values, data
+            if self._packed and end < len(self.chain):
+                extent = self._packed.append(data) if data else None
+                if extent or not data:
+                    self._data[end] = extent or b""
+                    lines.append([end, [values, extent], _checksum(self.chain[end], end, [values, extent])])
         if self.directory:
-            known = ((end, values) for end, values in results.items() if end < len(self.chain))
-            self._append(RESULTS, [[end, values, _checksum(self.chain[end], end, values)] for end, values in known])
+            self._append(RESULTS, lines)
+
+    def reported(self, end: int) -> Reported:
+        data = self._data[end]
+        if isinstance(data, Extent):
+            assert self._packed, "it has the extent"
+            data = self._packed.read(data)
+        return Reported(self.results[end], data)
+
+    def take(self, end: int) -> Reported:
+        """Like `reported`, but frees the memory."""
+        reported = self.reported(end)
+        del self.results[end], self._data[end]
+        return reported
 
     def known_results(self, pooled: int) -> int:
         """Return the number of batches up to the first update whose results it lacks."""
@@ -154,9 +180,10 @@ class Journal:
                 self._synced_at = time.monotonic()
 
     def copy_to(self, target: Path) -> None:
-        assert self.directory, "it has files"
+        assert self.directory and self._packed, "it has files"
         for name in BATCHES, RESULTS:
             shutil.copyfile(self.directory / name, target / name)
+        self._packed.copy_to(target)
         _sync_lines(target)
         write_checked(target / HEAD, asdict(self.head))
 
@@ -182,6 +209,6 @@ def _lines(path: Path) -> Iterator[tuple[tuple[int, Any], Any]]:
 
 
 def _sync_lines(directory: Path) -> None:
-    for name in BATCHES, RESULTS:
+    for name in BATCHES, RESULTS, PACKED:
         with contextlib.suppress(FileNotFoundError), (directory / name).open("r+b") as file:
             os.fsync(file.fileno())

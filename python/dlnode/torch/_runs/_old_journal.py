@@ -16,6 +16,7 @@ from typing import Any
 import numpy as np
 
 from dlnode._data import _blocks, _encoding
+from dlnode._data._results import Reported
 from dlnode._json import Json
 from dlnode._run._workspace import Run
 from dlnode.torch._runs._identity import Identity, Mark, encode_numbers, hash_of_json
@@ -88,7 +89,7 @@ class OldJournal:
             data = mark[:_PART].hex() if vectors or is_comparable else ""
             stored = encode_numbers(vectors) if vectors else None
             journal.note_batch(index, Mark(data, form.part, stored, "", "", "", mark[-1]))
-        journal.note_results(self.results)
+        journal.note_reported({end: Reported(values) for end, values in self.results.items()})
         journal.make_resumable()  # the lines above follow the old ones, so an interruption before this loses nothing
         return head
 

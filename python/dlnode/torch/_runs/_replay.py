@@ -19,6 +19,7 @@ import torch
 
 from dlnode._data import _blocks
 from dlnode._data._encoding import Tensors
+from dlnode._data._results import Reported
 from dlnode._messages import say
 from dlnode._run import _checkpoints
 from dlnode._run._child import ProgramError
@@ -103,19 +104,17 @@ class Replay(Nodes):
 
     # Results
 
-    def values(self, end: int) -> list[float]:
+    def values(self, end: int) -> Reported:
         for match in (match for match in self._matches if self.is_asleep and match.batches >= end):
             ended = match.call.end
             if end <= ended.batches and end in match.journal.results:
-                rows = np.array(match.journal.results[end]).reshape(-1, match.call.head.room)
-                values = np.pad(rows, [(0, 0), (0, self.form.room)])[:, : self.form.room].ravel().tolist()
-                self.journal.note_results({end: values})
+                self.journal.note_reported({end: match.journal.reported(end)})
                 break
             if ended.failure and ended.failure[0] == end:
                 self._failure = end, *ended.failure[1:]
                 raise ProgramError(*ended.failure[1:])
             if end <= ended.batches:
-                self._difference = f"{match.call.path} is corrupt"
+                self._difference = f"{match.call.path} lacks some results or is corrupt"
         else:
             self._wake_within(self._difference)
         return super().values(end)

@@ -36,8 +36,9 @@ from dlnode.torch._trace._observer import Observer
 from dlnode.torch._trace._optimizers import Optimizers
 from dlnode.torch._trace._reach import Scheduler, Snapshot, has_tensor_rates, numbers_in
 from dlnode.torch._trace._recorder import Recorder
+from dlnode.torch._trace._results import Result
 from dlnode.torch._trace._selections import Selection
-from dlnode.torch._trace._steps import Guard, Phase, Result, Trace, Variable
+from dlnode.torch._trace._steps import Guard, Phase, Trace, Variable
 from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, Key, Read, key_of
 from dlnode.torch._trace._variables import Variables
 

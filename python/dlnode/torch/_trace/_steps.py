@@ -11,21 +11,18 @@ import numpy as np
 import torch
 
 from dlnode._graph import _file
-from dlnode._graph._arrays import Array, concatenate, where
 from dlnode._graph._functions import POOL, Builder, Function, Op, Value
 from dlnode._graph._layouts import inverse, pick
 from dlnode._graph._prune import all_ops, pruned, substituted, used_inputs
 from dlnode._graph._state import Entry
 from dlnode._patching import without_collections
-from dlnode._refusals import require
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._formulas import Formula
 from dlnode.torch._trace._generators import Use
 from dlnode.torch._trace._reach import Snapshot
-
-MOST_LOGS = 4096  # the values that the nodes report for an update
+from dlnode.torch._trace._results import Result, Words, packed_logs, room_for, short_logs
 
 FILLER = Entry("filler", "weight", "float32", (1,), None, "", False)  # since a job needs a weight
 
@@ -86,16 +83,6 @@ class Phase:
     arguments: tuple[Any, ...] = ()
 
 
-class Result(NamedTuple):
-    """A tensor that a step returns."""
-
-    value: Value
-    is_number: bool  # whether the user gets it as `item` gives it
-    is_common: bool  # whether it follows from a pooled gradient
-    echo: int | None  # its index among the tensors of the batch, if it is one of them
-    is_array: bool  # whether the user gets that as an array of NumPy
-
-
 @dataclass(eq=False)
 class Trace:
     """One call of a step. It stands for all batches of its form, as long as its guards hold."""
@@ -146,9 +133,8 @@ class Trace:
         return [result for result in self.results if result and result.echo is None]
 
     @property
-    def room(self) -> int:
-        """The number of values that a batch reports. The first is 1, unless the step has failed."""
-        return 1 + sum(result.value.size for result in self.logged)
+    def result_bytes(self) -> int:
+        return sum(result.value.size * np.dtype(result.value.dtype).itemsize for result in self.logged)
 
     @functools.cached_property
     def lasting_writes(self) -> list[Variable]:
@@ -190,22 +176,16 @@ class Trace:
         empty.update(results=[None], samples=0, returned=None, before=self.after)
         return replace(self, **empty)
 
-    def result(self, batch: Batch, own: Sequence[float], common: Sequence[float]) -> Any:
-        """Return what the step returns for a batch, given the values that the nodes have reported."""
-        results, cards, start = iter(self.results), iter(self.cards), 1
+    def result(self, batch: Batch, logged: Sequence[Any]) -> Any:
+        """Return what the step returns for a batch, given a vector with the elements of each of `logged`."""
+        results, cards, vectors = iter(self.results), iter(self.cards), iter(logged)
 
         def leaf(traced: Any) -> Any:
-            nonlocal start
             if not (result := next(results)):
                 return traced.clone() if isinstance(traced, torch.Tensor) else traced
             if result.echo is not None:
                 return batch.tensors[result.echo].numpy() if result.is_array else batch.tensors[result.echo]
-            values = (common if result.is_common else own)[start : (start := start + result.value.size)]
-            if not traced.is_floating_point():
-                values = np.rint(values)
-                is_exact = all(abs(value) < 2**53 for value in values)
-                require(is_exact, "the step returns an integer of more than 53 bits. Return its halves")
-            tensor = torch.tensor(values, dtype=torch.float64, device="cpu").to(traced.dtype).view(traced.shape)
+            tensor = torch.from_numpy(next(vectors)).to(traced.dtype).view(traced.shape)
             return tensor.item() if result.is_number else tensor
 
         return map_leaves(lambda traced: _moved(leaf(traced), next(cards, None)), self.returned)
@@ -237,7 +217,7 @@ class Layout:
 
     entries: list[Entry]
     places: Mapping[Variable, int]  # in `entries`; any other variable is a constant
-    room: int  # for the results of a batch
+    room: int  # the length of the short vector of results
     pooled: int = 1
     kind: str = "train"
 
@@ -285,21 +265,19 @@ class Step:
     def own_layout(self, pooled: int = 1) -> Layout:
         entries = [variable.entry(f"v/{index}") for index, variable in enumerate(self.variables)]
         places = {variable: index for index, variable in enumerate(self.variables)}
-        return Layout([*entries, FILLER], places, self.trace.room, pooled)
+        return Layout([*entries, FILLER], places, room_for(pooled), pooled)
 
     def alone(self, pooled: int = 1) -> bytes:
         """Return a program that has only this step's variables."""
         return self.encode(self.own_layout(pooled))
 
-    def encode(self, layout: Layout) -> bytes:
+    def encode(self, layout: Layout, words: Words | None = None) -> bytes:
+        """`words` is that of the whole update, if that has further batches."""
         b, row, results = Builder("the results"), Value("float64", ()), self.trace.logged
-        if layout.pooled == 1:
-            return self.program(layout, b.ops, {"results": _report(b, results, layout.room).value})
-        # The nodes report the mean over the batches, so each batch writes its own row.
-        rows = _report(b, results, layout.room, are_common=False).spread((layout.pooled, layout.room), [1])
-        own = where(rows.positions(0, "float64").equal(Array(b, row)), rows, 0)
-        common = _report(b, results, layout.room, are_common=True)
-        return self.program(layout, b.ops, {"results": own.value, "common": common.value}, row)
+        room, pooled = layout.room, layout.pooled
+        packed = packed_logs(b, results, room, pooled, row, words or Words.of([results], room, pooled))
+        logs = short_logs(b, results, room, pooled, row) | packed
+        return self.program(layout, b.ops, logs, row if pooled > 1 else None, results=len(packed))
 
     @without_collections()
     def program(
@@ -309,11 +287,12 @@ class Step:
         logs: dict[str, Value],
         row: Value | None = None,
         given: Mapping[Value, int] | None = None,
+        results: int = 0,
     ) -> bytes:
         """Return a program whose step takes the state and `arrays`.
 
         `more_ops` compute the logs, and may read `row`, the number of the batch within its update. `given` has values
-        that entries of the state replace.
+        that entries of the state replace. `results` is as in a FileStep.
         """
         trace, b = self.trace, Builder("the batch")
         state = [Value(entry.dtype, entry.shape) for entry in layout.entries]
@@ -335,7 +314,7 @@ class Step:
         outputs = [written.get(index, value) for index, value in enumerate(state)]
         outputs += [*logs.values(), *trace.violations.values()]
         function = pruned(substituted(Function(inputs, b.ops + self.function.ops + more_ops, outputs), replacements))
-        step = _file.FileStep(layout.kind, self.samples, list(logs), function, list(trace.violations))
+        step = _file.FileStep(layout.kind, self.samples, list(logs), function, list(trace.violations), results)
         return _file.encode(layout.entries, [step])
 
     def arrays(self, batch: Batch, numbers: Sequence[float], row: int, key: Sequence[int]) -> list[Any]:
@@ -344,16 +323,6 @@ class Step:
         tensors = list(map(batch.array, trace.tensors)) + [np.zeros(1, "uint8")] * (not trace.samples)
         keys = (np.array(batch.keys.get(value, key), "uint64") for value in trace.keys)
         return [*tensors, np.array([row, *numbers], "float64"), *keys]
-
-
-def _report(b: Builder, results: list[Result], room: int, are_common: bool | None = None) -> Array:
-    """Return the results as one vector. With `are_common`, it has zeros in place of those of the other kind."""
-    parts = [Array(b, b.full(1, "float64", [1]))]
-    for result in results:
-        flat = Array(b, result.value).reshape([result.value.size]).astype("float64")
-        parts.append(flat if are_common in (None, result.is_common) else flat.filled(0))
-    parts.append(Array(b, b.full(0, "float64", [room - sum(part.size for part in parts)])))
-    return concatenate(parts, 0)
 
 
 def idle_program(layout: Layout, samples: int) -> bytes:
