@@ -10,7 +10,7 @@ from pathlib import Path
 import dlnode
 
 PACKAGE = Path(dlnode.__file__).parent
-FRAMEWORKS = "jax", "keras", "sklearn", "tensorflow", "torch"
+FRAMEWORKS = "jax", "keras", "lightning", "sklearn", "tensorflow", "torch", "transformers"
 MOST_MODULES = 15  # at the top of a front end, with its __init__.py
 
 

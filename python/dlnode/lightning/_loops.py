@@ -1,0 +1,182 @@
+"""Reads the batches of Lightning's loops ahead, and gives these loops the results of the nodes."""
+
+import contextlib
+import functools
+import itertools
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, NamedTuple
+
+from dlnode._refusals import TranslationError
+from dlnode.lightning import _private
+from dlnode.lightning._later import replay
+from dlnode.lightning._steps import EvaluationStep, Position, Step, TrainingStep
+from dlnode.torch import Cluster
+from dlnode.torch._frameworks._ahead import Ahead, Item
+from dlnode.torch._frameworks._attributes import View, assigned
+from dlnode.torch._trace._reach import not_watching
+
+
+class _Fetched(NamedTuple):
+    value: tuple[Any, int, int]  # the batch, its index and that of its loader
+    is_last: bool
+
+
+class _Fetcher:
+    """Takes the place of Lightning's fetcher during one call of the cluster."""
+
+    done = False  # whether the latest batch is the last one of the loop
+
+    def __init__(self, step: Step, call: Callable[..., Any], fetcher: Any) -> None:
+        self.step, self.fetcher = step, fetcher
+        self.skipped = contextlib.ExitStack()  # the hooks that Lightning must not repeat for the present batch
+        self.ahead = Ahead(functools.partial(call, step), self._items(), View(), _private.datasets(fetcher))
+
+    def _items(self) -> Iterator[Item[_Fetched]]:
+        raise NotImplementedError
+
+    def _transferred(self, batch: Any, loader: int, position: Position, global_step: int) -> Any:
+        trainer = self.step.trainer
+        with self.step.trainer_at(position, global_step, datamodule=trainer.datamodule):
+            return _private.transfer(trainer, batch, loader)
+
+    def __next__(self) -> tuple[Any, int, int]:
+        self.skipped.close()
+        if not (item := self.ahead.peek()):
+            self.close()
+            raise StopIteration
+        self.skipped.enter_context(assigned(self.step.module, **_private.WITHOUT_TRANSFER))
+        self.done = item.note.is_last
+        return item.note.value
+
+    def _result(self) -> Any:
+        self.skipped.close()
+        with not_watching(self.step.unwatched):
+            return self.ahead.result()
+
+    def close(self) -> None:
+        """Give the model the state after the last result."""
+        self.skipped.close()
+        with not_watching(self.step.unwatched):
+            self.ahead.end_call()
+
+
+class Evaluation(_Fetcher):
+    """One run of validation or of a test. `on_refusal` learns why Lightning must compute it itself."""
+
+    def __init__(self, trainer: Any, cluster: Cluster, hook: str, on_refusal: Callable[[Any], None]) -> None:
+        super().__init__(EvaluationStep(trainer, hook), cluster.evaluate, _private.evaluation_fetcher(trainer))
+        self.hook, self.on_refusal = hook, on_refusal
+        self.is_refused = self._has_result = False
+
+    def _items(self) -> Iterator[Item[_Fetched]]:
+        trainer, fetcher = self.step.trainer, self.fetcher
+        for batch, index, loader in iter(functools.partial(next, fetcher), None):
+            position = Position(index, trainer.current_epoch, trainer.global_step, int(fetcher.done))
+            batch = self._transferred(batch, loader, position, position.global_step)
+            arguments = _private.evaluation_arguments(trainer, self.hook, batch, index, loader)
+            yield Item((arguments, position), _Fetched((batch, index, loader), fetcher.done))
+
+    def output(self, arguments: Sequence[Any]) -> Any:
+        """Return what the module's step returns for the latest batch."""
+        if not self.is_refused:
+            try:
+                result = self._result()
+            except TranslationError as error:
+                if self._has_result:
+                    raise
+                self.is_refused = True
+                self.on_refusal(error)
+            else:
+                self._has_result = True
+                return replay(result, self.step.outside.targets)
+        self.ahead.skip()
+        return _private.evaluate(self.step.trainer, self.hook, arguments)
+
+
+class _TrainingCall(_Fetcher):
+    """The batches up to the next one after which Lightning needs the model."""
+
+    step: TrainingStep
+    _has_begun = False
+
+    @property
+    def is_running(self) -> bool:
+        """Whether Lightning has got a batch of this call, and will get another one."""
+        return self._has_begun and self.ahead.peek() is not None
+
+    def _items(self) -> Iterator[Item[_Fetched]]:
+        step, trainer, fetcher = self.step, self.step.trainer, self.fetcher
+        first, earlier = _private.next_batch(trainer)
+        for index, (batch, _, _) in zip(itertools.count(first), iter(functools.partial(next, fetcher), None)):
+            is_last = fetcher.done or index + 1 == trainer.num_training_batches
+            accumulates = bool((index + 1) % trainer.accumulate_grad_batches) and not is_last
+            position, first_step = Position(index, trainer.current_epoch, 0, int(is_last), accumulates), step.global_step
+            batch = self._transferred(batch, 0, position, first_step)
+            if batch is None:
+                raise TranslationError("the loader has given None as a batch. Let it skip that batch")
+            arguments = _private.training_arguments(trainer, batch, index)
+            yield Item((arguments, position), _Fetched((batch, index, 0), fetcher.done))
+            # The tracer has now done in Python what the step of that batch does, so the global step is the one after it.
+            is_over = is_last or 0 <= trainer.max_steps <= step.global_step
+            if is_over or step.is_saved_after(first_step) or self._is_judged_after(position, earlier):
+                return
+
+    def _is_judged_after(self, position: Position, earlier: int) -> bool:
+        """Report whether Lightning validates after a batch, or steps a scheduler that follows a metric."""
+        trainer, count = self.step.trainer, position.batch_idx + 1
+        periods = [] if position.accumulates else plateau_periods(trainer)
+        return _private.validates_after(trainer, count, earlier + count) or any(count % n == 0 for n in periods)
+
+    def __next__(self) -> tuple[Any, int, int]:
+        value, self._has_begun = super().__next__(), True
+        self._skip([self.step.module, *self.step.callbacks], "on_train_batch_start")
+        return value
+
+    def output(self) -> Any:
+        """Return what Lightning's optimization returns for the latest batch."""
+        step, result = self.step, self._result()
+        self._skip([step.module], "lr_scheduler_step")
+        self._skip([step.module] * result["has_ended"] + step.callbacks, "on_train_batch_end")
+        return replay(result, step.outside.targets)
+
+    def _skip(self, owners: Sequence[Any], hook: str) -> None:
+        for owner in owners:
+            self.skipped.enter_context(assigned(owner, **{hook: None}))  # Lightning calls only what is callable
+
+
+class Training:
+    """Divides the epochs of a fit into calls. `callbacks` are those that the step runs."""
+
+    def __init__(self, trainer: Any, cluster: Cluster, callbacks: Sequence[Any]) -> None:
+        self.trainer, self.cluster, self.callbacks = trainer, cluster, callbacks
+        self._call: _TrainingCall | None = None
+
+    def advance(self, original: Callable[[Any], None], fetcher: Any) -> None:
+        """Let Lightning train on one batch."""
+        if not self._call:
+            self._call = _TrainingCall(TrainingStep(self.trainer, self.callbacks), self.cluster.train, fetcher)
+        call = self._call
+        try:
+            original(call)
+        except StopIteration:
+            self.close()
+            raise
+        finally:
+            call.skipped.close()
+        if not call.is_running or _private.is_stopping(self.trainer):
+            self.close()
+
+    def output(self, *_: Any) -> Any:
+        assert self._call, "Lightning has fetched a batch"
+        return self._call.output()
+
+    def close(self) -> None:
+        call, self._call = self._call, None
+        if call:
+            call.close()
+
+
+def plateau_periods(trainer: Any) -> list[int]:
+    """Return the numbers of batches after which Lightning steps a scheduler that follows a metric."""
+    configs = trainer.lr_scheduler_configs if trainer.lightning_module.automatic_optimization else ()
+    return [config.frequency for config in configs if config.reduce_on_plateau and config.interval == "step"]

@@ -1,0 +1,98 @@
+"""Finds what a step only writes to. It stays in Python, and the step gets stand-ins that record their use."""
+
+import collections
+import contextlib
+import functools
+import sys
+import weakref
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import torchmetrics
+
+from dlnode._refusals import require
+from dlnode.lightning import _private
+from dlnode.lightning._later import Later, Tape
+from dlnode.torch._frameworks._attributes import assigned
+
+_OF_METRICS = "forward", "update", "compute", "reset"
+_FUNCTIONAL = "torchmetrics.functional", "torchmetrics.functional.classification"
+
+_lists_of_modules = weakref.WeakKeyDictionary[Any, set[str]]()  # the names of those that have been empty
+
+
+class Outside:
+    """The logs, loggers, metrics and lists of outputs of a module, and of the callbacks that are traced with it."""
+
+    def __init__(self, trainer: Any, callbacks: Sequence[Any]) -> None:
+        module = trainer.lightning_module
+        self._module, self._callbacks = module, callbacks
+        kinds = torchmetrics.Metric, torchmetrics.MetricCollection
+        self._metrics = {f"self.{name}": part for name, part in module.named_modules() if isinstance(part, kinds)}
+        self._loggers = {f"trainer.loggers[{i}]": logger for i, logger in enumerate(trainer.loggers)}
+        self._places = [*_lists(module, callbacks), *_functional_metrics(module)]
+        self.targets: dict[str, Any] = {
+            "self.log": functools.partial(_private.log_in_hook, module),
+            "self.print": module.print,
+            "the progress": _private.optimizer_progress(trainer),
+            **self._metrics,
+            **self._loggers,
+            **{name: vars(owner)[attribute] for name, owner, attribute in self._places},
+        }
+
+    def loggers(self, tape: Tape) -> list[Later]:
+        return [tape.later(name, is_inspectable=True) for name in self._loggers]
+
+    @contextlib.contextmanager
+    def recording(self, tape: Tape) -> Iterator[None]:
+        """Put the stand-ins in their places."""
+        module, places = self._module, [(owner, key, tape.later(name)) for name, owner, key in self._places]
+
+        def log(method: str, /, *args: Any, **kwargs: Any) -> None:
+            tape.later("self.log")(_private.running_hook(module), method, *args, **kwargs)
+
+        def use_metric(name: str, method: str, /, *args: Any, **kwargs: Any) -> Any:
+            return getattr(tape.later(name), method)(*args, **kwargs)
+
+        logs = {method: functools.partial(log, method) for method in ("log", "log_dict")}
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(assigned(module, print=tape.later("self.print")))
+            for owner in module, *self._callbacks:
+                stack.enter_context(assigned(owner, **logs))
+            for name, metric in self._metrics.items():
+                methods = {method: functools.partial(use_metric, name, method) for method in _OF_METRICS}
+                stack.enter_context(assigned(metric, **methods))
+            for owner, attribute, stand_in in places:
+                stack.enter_context(assigned(owner, **{attribute: stand_in}))
+            yield
+            for owner, attribute, stand_in in places:
+                remedy = "Use its methods, such as append, extend and clear"
+                require(vars(owner).get(attribute) is stand_in, f"the step replaces the list {attribute}. {remedy}")
+
+
+def _lists(module: Any, callbacks: Sequence[Any]) -> Iterator[tuple[str, Any, str]]:
+    """Yield the name, the owner and the attribute of each list that collects outputs. Such a list begins empty."""
+    known = _lists_of_modules.setdefault(module, set())
+    for prefix, owner in ("self", module), *((f"callbacks[{i}]", each) for i, each in enumerate(callbacks)):
+        for attribute, value in vars(owner).items():
+            name = f"{prefix}.{attribute}"
+            if _is_empty(value) or name in known and isinstance(value, (list, collections.deque, dict)):
+                known.add(name)
+                yield name, owner, attribute
+
+
+def _is_empty(value: Any) -> bool:
+    """Report whether something is an empty list, or a dictionary of such lists."""
+    if isinstance(value, dict):
+        return bool(value or getattr(value, "default_factory", None) is list) and all(map(_is_empty, value.values()))
+    return isinstance(value, (list, collections.deque)) and not value
+
+
+def _functional_metrics(module: Any) -> Iterator[tuple[str, Any, str]]:
+    """Those of classification have no gradient, and they test their labels in ways that the nodes cannot."""
+    for source in dict.fromkeys((*_FUNCTIONAL, *(kind.__module__ for kind in type(module).__mro__))):
+        owner = sys.modules.get(source)
+        for attribute, value in vars(owner).items() if owner else ():
+            origin = getattr(value, "__module__", None) if callable(value) else None
+            if str(origin).startswith(_FUNCTIONAL[1]) and not str(origin).endswith("hinge"):
+                yield f"{source}.{attribute}", owner, attribute
