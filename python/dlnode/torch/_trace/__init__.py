@@ -14,6 +14,7 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
       _selections               stands for x[mask], whose length changes, until it is summed
       _generators               follows the generators of random numbers, and gives each batch its keys
       _optimizers               marks the gradients; _pooled_steps and _decay have its rules for machines=
+      _uniform_steps            records the step of a common optimizer once for all parameters
       _code, _observer          the user's lines; what their Python code does outside of any object
     _batches, _variables      a batch as the step gets it; the tensors that the step reads and writes
     _reach, _watch            the Python state that a step can reach; whether that has changed

@@ -17,13 +17,16 @@ from dlnode._graph._functions import Value
 from dlnode._graph._layouts import inverse
 from dlnode._refusals import TranslationError
 from dlnode._run._pooling import Pooling
+from dlnode.torch import _private
 from dlnode.torch._rules._table import BATCH, POOLED, RANDOM
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._old_pooled_steps import OldPooledSteps
 from dlnode.torch._trace._pooled_steps import PooledSteps, summed
 from dlnode.torch._trace._recorder import Recorder
+from dlnode.torch._trace._uniform_steps import UniformStep
 
 _KERNELS = "capturable", "foreach", "fused"  # the settings that only choose how PyTorch computes an update
+_OWN_HOOKS = 2  # for all optimizers, which `watching` registers
 
 
 class Optimizers:
@@ -38,6 +41,8 @@ class Optimizers:
         self.stepped: list[Any] = []
         self._thread = threading.get_ident()
         self._running: list[contextlib.ExitStack] = []  # one step may call another
+        self._uniform: UniformStep | None = None  # the running step, if PyTorch computes it without a record
+        self._has_stand_in = False  # whether the step of a stand-in for a parameter is running
 
     @contextlib.contextmanager
     def watching(self, parameters: list[torch.Tensor]) -> Iterator[None]:
@@ -77,8 +82,8 @@ class Optimizers:
     def _sum(self, x: Array) -> Array:
         return summed(self.recorder, x.astype("float32" if self.pooling else x.dtype)).astype(x.dtype)
 
-    def _before_step(self, optimizer: Any, *_: Any) -> None:
-        if threading.get_ident() != self._thread:
+    def _before_step(self, optimizer: Any, args: Any, options: dict[str, Any]) -> None:
+        if threading.get_ident() != self._thread or self._has_stand_in:
             return
         if not any(optimizer is known for known in self.known):
             remedy = "Keep it in a variable that the step names"
@@ -90,12 +95,28 @@ class Optimizers:
                 self._mark_gradients(group["params"])
         if self._rules and len(self._running) == 1:
             self._apply_rules(self._rules, optimizer, stack)
+        elif len(self._running) == 1 and all(closure is None for closure in (*args[1:], *options.values())):
+            self._try_uniform_step(optimizer, stack)
         self.stepped.append(optimizer)
 
+    def _try_uniform_step(self, optimizer: Any, stack: contextlib.ExitStack) -> None:
+        if _private.has_step_hooks(optimizer, _OWN_HOOKS):
+            return
+        self._has_stand_in = True
+        try:
+            self._uniform = UniformStep.of(self.recorder, optimizer)
+        finally:
+            self._has_stand_in = False
+        if self._uniform:
+            stack.enter_context(self._uniform.unrecorded())
+
     def _after_step(self, optimizer: Any, *_: Any) -> None:
-        if threading.get_ident() != self._thread:
+        if threading.get_ident() != self._thread or self._has_stand_in:
             return
         self._running.pop().close()
+        if uniform := self._uniform:
+            self._uniform = None
+            uniform.record()
         with self.recorder.paused():
             parameters = (p for group in optimizer.param_groups for p in group["params"] if p.grad is not None)
             self.consumed += ((parameter, self.recorder.value(parameter.grad)) for parameter in parameters)

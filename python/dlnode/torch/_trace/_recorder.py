@@ -111,6 +111,10 @@ class Recorder(Tensors, _private.DispatchMode):
         finally:
             self._replaced = before
 
+    def overwrite(self, tensor: Tensor, array: Array) -> None:
+        """Give a tensor and its views another value."""
+        self._node(tensor).write(array)
+
     # Operations
 
     def __torch_dispatch__(self, op: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
