@@ -3,6 +3,7 @@
 import contextlib
 import math
 import os
+import re
 import shutil
 import weakref
 from collections.abc import Callable, Mapping
@@ -346,8 +347,12 @@ def _ignore(_: Any) -> None:
 
 
 def _is_for_user(message: _events.Message) -> bool:
-    """Report False for the warning about unsaved steps, which this machine computes again from the feed."""
-    return "in no checkpoint of this node" not in message.text
+    """Report False for two warnings of the nodes.
+
+    This machine computes their unsaved steps again from the feed. Their wait for Python is over by the time that Python
+    reads of it, and the call has said itself what took long.
+    """
+    return not re.search(r"in no checkpoint of this node|still waiting for batch \d+ from Python", message.text)
 
 
 def _show(message: _events.Message) -> None:

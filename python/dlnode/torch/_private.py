@@ -134,6 +134,11 @@ def only_compares_types(name: str) -> bool:
     return name == "_has_compatible_shallow_copy_type"
 
 
+def tensors_on(storage: torch.UntypedStorage) -> int:
+    """Return how many tensors use a storage, also within PyTorch. Python's object for the storage is a further user."""
+    return int(torch._C._storage_Use_Count(storage._cdata)) - 1
+
+
 def version_of(tensor: torch.Tensor) -> int:
     """Return a number that grows with each write in place."""
     return 0 if tensor.is_inference() else int(tensor._version)

@@ -1,9 +1,11 @@
 """Notices when the user's code touches some tensors. Code that touches none of them runs at its full speed."""
 
+import collections
 import contextlib
 import functools
 import gc
 import itertools
+import weakref
 from collections.abc import Callable, Container, Iterable
 from typing import Any
 
@@ -19,6 +21,7 @@ HARMLESS = {
 }  # fmt: skip
 
 _armed: dict[int, tuple[torch.Tensor, Callable[[], None]]] = {}  # by id, with the function that gets each use
+_found_aliases = weakref.WeakValueDictionary[int, torch.Tensor]()  # by id
 
 
 def function_name(function: Any) -> str:
@@ -57,6 +60,29 @@ def _has_memory(tensor: torch.Tensor) -> bool:
     return bool(tensor.is_cpu or tensor.is_cuda)
 
 
+def _aliases_of(tensors: list[torch.Tensor]) -> list[torch.Tensor]:
+    """Return the other tensors that use the storages of some.
+
+    A search of all objects takes long beside a large dataset. It is needed only if a storage has an unknown user.
+    """
+    storages, own = {id(storage): storage for storage in (x.untyped_storage() for x in tensors)}, set(map(id, tensors))
+
+    def aliases_among(candidates: Iterable[torch.Tensor]) -> list[torch.Tensor]:
+        dense = (x for x in candidates if x.layout == torch.strided and _has_memory(x) and id(x) not in own)
+        return [x for x in dense if id(x.untyped_storage()) in storages]
+
+    aliases = aliases_among(_plain_tensors(list(_found_aliases.values())))
+    users = collections.Counter(id(x.untyped_storage()) for x in (*tensors, *aliases))
+    if any(_private.tensors_on(storage) != users[key] for key, storage in storages.items()):
+        aliases = aliases_among(_plain_tensors(gc.get_objects()))
+        _found_aliases.update({id(x): x for x in aliases})
+    return aliases
+
+
+def _plain_tensors(things: list[Any]) -> Iterable[torch.Tensor]:
+    return itertools.compress(things, map({torch.Tensor, torch.nn.Parameter}.__contains__, map(type, things)))
+
+
 def _disarm(tensor: torch.Tensor) -> None:
     if _armed.pop(id(tensor), None):
         tensor.__class__ = type(tensor).__base__
@@ -86,10 +112,8 @@ class Tripwire[T]:
         """Add all tensors that share the storage of an added one, as those of a state_dict do. None may be armed."""
         self._tensors = {key: pair for key, pair in self._tensors.items() if key not in self._aliases}
         tags = {id(tensor.untyped_storage()): tag for tensor, tag in self._tensors.values()}
-        everything, kinds = gc.get_objects(), {torch.Tensor, torch.nn.Parameter}
-        tensors = itertools.compress(everything, map(kinds.__contains__, map(type, everything)))
-        dense = (x for x in tensors if x.layout == torch.strided and _has_memory(x) and id(x) not in self._tensors)
-        aliases = {id(x): (x, tags[id(x.untyped_storage())]) for x in dense if id(x.untyped_storage()) in tags}
+        own = [tensor for tensor, _ in self._tensors.values()]
+        aliases = {id(x): (x, tags[id(x.untyped_storage())]) for x in _aliases_of(own)}
         self._tensors |= aliases
         self._aliases = set(aliases)
 

@@ -18,6 +18,7 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
       _code, _observer          the user's lines; what their Python code does outside of any object
     _batches, _variables      a batch as the step gets it; the tensors that the step reads and writes
     _reach, _watch            the Python state that a step can reach; whether that has changed
+    _schedulers               finds those of its optimizers, which belong to that state
     _steps                    a trace, and its program
     _check, _plain            compare that program with the recording, and that with a plain call of the step
     _rows, _changes           decide which batches share an update of machines=

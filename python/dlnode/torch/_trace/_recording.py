@@ -82,6 +82,7 @@ class Recording:
         self.optimizers = Optimizers(self.recorder, optimizers, subject.pooling, self.variables.counters)
         self.conditions, self.formulas = Conditions(self.recorder, outcomes or {}), Formulas(self._stand_in)
         self.phases: list[Phase] = []
+        self.returned: Any = None
         self.obstacle = ""  # something that the step has done in Python, and that the nodes would not repeat
         self.number_values: dict[Value, float] = {}  # of the inputs that stand for Python's numbers
         self.starts: dict[Variable, torch.Tensor] = {}  # the values with which the step has found its variables
@@ -128,6 +129,13 @@ class Recording:
             yield self
         finally:
             self.undo()
+            self.close()
+
+    def close(self) -> None:
+        """Let go of the copies and aliases of the user's tensors. Cycles of references would keep them for long."""
+        for tensors in self.recorder.outside, self.recorder.noise, self.starts, self.optimizers.gradients:
+            tensors.clear()
+        self.returned = None
 
     def run(self) -> None:
         parameters = [x for x in self.before.tensors.values() if x.requires_grad and x.is_leaf]

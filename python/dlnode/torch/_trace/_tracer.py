@@ -39,9 +39,10 @@ from dlnode.torch._trace._formulas import Plain
 from dlnode.torch._trace._pooled_steps import POOLED_BATCHES
 from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._recording import Recording, Subject
+from dlnode.torch._trace._schedulers import schedulers_of
 from dlnode.torch._trace._steps import Phase, Trace, Variable
 from dlnode.torch._trace._variables import Variables
-from dlnode.torch._trace._watch import Moment, Watch, schedulers_of, watch_of
+from dlnode.torch._trace._watch import Moment, Watch, watch_of
 
 _MOST_MISSES = 12  # batches of known forms in a row that each need a trace
 _MOST_TRACES = 256  # that are kept
@@ -394,6 +395,7 @@ class Tracer:
             recording.run()
             while recording.find_stand_ins():
                 recording.undo()
+                recording.close()
                 recording = Recording(self.subject, batch, self._wanted)
                 recording.run()
             trace = recording.trace(unknown)
@@ -408,6 +410,7 @@ class Tracer:
             recording.undo()
             raise
         recording.undo_in_python()
+        recording.close()
         return recording, trace
 
     def _unknown(self, counters: Collection[Variable]) -> frozenset[Variable]:

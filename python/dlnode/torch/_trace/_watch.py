@@ -1,9 +1,7 @@
 """Tells quickly whether the Python state that a step reads has changed, and returns to an earlier moment of it."""
 
 import enum
-import gc
 import hashlib
-import itertools
 import operator
 import types
 from collections.abc import Callable, Iterable
@@ -17,7 +15,6 @@ from dlnode.torch._trace._reach import (
     ABSENT,
     Contents,
     Place,
-    Scheduler,
     Snapshot,
     checksum,
     is_leaf,
@@ -25,18 +22,6 @@ from dlnode.torch._trace._reach import (
     numbers_in,
     restore_all,
 )
-
-
-def schedulers_of(snapshot: Snapshot) -> list[Any]:
-    """Return those of a step's optimizers. The source may step one that the step does not reach."""
-    optimizers, kinds, pending = set(map(id, snapshot.all(torch.optim.Optimizer))), set(), [Scheduler]
-    while pending:
-        kinds.add(kind := pending.pop())
-        pending += kind.__subclasses__()
-    everything = gc.get_objects() if optimizers else []
-    found = itertools.compress(everything, map(kinds.__contains__, map(type, everything)))
-    own = (scheduler for scheduler in found if id(vars(scheduler).get("optimizer")) in optimizers)
-    return list({id(scheduler): scheduler for scheduler in (*snapshot.all(Scheduler), *own)}.values())
 
 
 def watch_of(snapshot: Snapshot, names: frozenset[str] | None, lifted: frozenset[str]) -> Watch:
