@@ -260,7 +260,7 @@ type Batch struct {
 	// The number of consecutive steps of an epoch whose gradients one update pools, as PyTorch's DDP does, or 0 to
 	// update in each step. The batch of each step is then one microbatch, with its own normalization and its own loss,
 	// so that many nodes receive work. The last update of an epoch may have fewer steps, and each keeps its weight.
-	// Schedules and steps_per_epoch still count steps. It needs "definitions: keras".
+	// Schedules and steps_per_epoch still count steps. It needs "definitions: keras" or feed.calls.
 	Pooled int `yaml:"pooled,later,omitempty"`
 	// The factor by which a pooled update of layers multiplies the learning rate. Schedules, reduce_on_plateau and the
 	// reported rates remain those of one step. 0 means 1.

@@ -13,8 +13,9 @@ func (c *checker) pooled(j *Job) {
 		const since = ", since the job pools its steps"
 		c.check("batch",
 			field.Check(b.Microbatch == b.Global, "microbatch", b.Microbatch, "batch.global = %d"+since, b.Global))
+		hasCalls := j.Feed != nil && j.Feed.Calls // whose writer ends the epochs
 		c.check("",
-			field.Check(j.FollowsKeras(), "definitions", OwnDefinitions, "keras"+since),
+			field.Check(j.FollowsKeras() || hasCalls, "definitions", OwnDefinitions, "keras"+since),
 			field.Check(j.Shuffle != ShuffleShards, "shuffle", j.Shuffle, "global or none"+since))
 	}
 	if b.Pooled > 0 && j.Program == nil && (j.Sync == nil || j.Sync.LocalSteps <= 1) {
