@@ -10,7 +10,7 @@ import (
 
 // Program is a traced training step, which replaces the model, the loss, the metrics and the optimizer. The dataset
 // must be of the kind "arrays": its inputs are the tensors of a batch, and it needs no targets. The file of weights has
-// the whole initial state, as float32 tensors in the safetensors format.
+// the whole initial state, in the safetensors format: frozen variables in their own types, and all others as float32.
 type Program struct {
 	// The tensor program: its JSON form, compressed with gzip, in base64. It needs a step for each size that a batch of
 	// the stored samples has.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -106,9 +107,14 @@ func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, result
 	}
 	state := probe.NewState()
 	weights, others := task.ProgramTensors(probe.Program, state)
-	if err := task.ReadProgramTensors(inputs, append(others, weights...)); err != nil {
+	frozen, err := task.NewFrozenTensors(probe.Program)
+	if err != nil {
 		return err
 	}
+	if err := task.ReadProgramTensors(inputs, slices.Concat(others, weights, frozen)); err != nil {
+		return err
+	}
+	probe.FrozenValues = task.ValuesOf(frozen)
 	batch, err := readProbedBatch(inputs, probe.Main.Batch)
 	if err != nil {
 		return err

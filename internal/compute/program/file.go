@@ -24,7 +24,20 @@ type Variable struct {
 	Shape          Shape  `json:"shape"`
 	Role           Role   `json:"role"`
 	IsLearningRate bool   `json:"learning_rate,omitempty"` // only for a scalar float with the role Optimizer
+
+	// Storage is the type in which a frozen variable is kept, or empty for float32. Steps see it as float32, so it
+	// affects no result.
+	Storage Storage `json:"storage,omitempty"`
 }
+
+// A Storage is a type of 16 bits, each of whose numbers is exactly a float32.
+type Storage string
+
+// The types for storage.
+const (
+	BFloat16 Storage = "bfloat16"
+	Float16  Storage = "float16"
+)
 
 // A Role says what a variable is for.
 type Role string
@@ -33,6 +46,7 @@ type Role string
 const (
 	Trainable Role = "trainable" // a weight that an optimizer updates; a float
 	Weight    Role = "weight"    // any other weight, such as a moving mean
+	Frozen    Role = "frozen"    // a weight of float32 that no step changes, and that is no part of a training state
 	Optimizer Role = "optimizer" // a moment, counter or learning rate
 	Seed      Role = "seed"      // the state of a random generator
 	Metric    Role = "metric"    // reset to its initial value before each epoch and evaluation
@@ -99,7 +113,11 @@ func (f *File) Check() error {
 			return fmt.Errorf("two %s steps for batch size %d", step.Kind, step.BatchSize)
 		}
 		seen[key{step.Kind, step.BatchSize}] = true
-		if err := step.check(&c, state); err != nil {
+		err := step.check(&c, state)
+		if err == nil {
+			err = step.checkFrozen(f.State)
+		}
+		if err != nil {
 			return fmt.Errorf("%s step for batch size %d: %w", step.Kind, step.BatchSize, err)
 		}
 	}
@@ -137,11 +155,17 @@ func (v Variable) check() error {
 	if err := v.Shape.check(); err != nil {
 		return err
 	}
-	if roles := []Role{Trainable, Weight, Optimizer, Seed, Metric}; !slices.Contains(roles, v.Role) {
+	if roles := []Role{Trainable, Weight, Frozen, Optimizer, Seed, Metric}; !slices.Contains(roles, v.Role) {
 		return fmt.Errorf("the role is %.40q, want one of %v", v.Role, roles)
 	}
 	if v.Role == Trainable && !v.Shape.Type.IsFloat() {
 		return fmt.Errorf("a trainable weight is %v, want a float", v.Shape)
+	}
+	if v.Role == Frozen && (v.Shape.Type != Float32 || v.Shape.Len() == 0) {
+		return fmt.Errorf("a frozen weight is %v, want float32 with some elements", v.Shape)
+	}
+	if v.Storage != "" && (v.Role != Frozen || v.Storage != BFloat16 && v.Storage != Float16) {
+		return fmt.Errorf("the storage is %.40q, want %s or %s for a frozen weight", v.Storage, BFloat16, Float16)
 	}
 	if v.IsLearningRate && (v.Role != Optimizer || !v.Shape.Type.IsFloat() || v.Shape.Rank() != 0) {
 		return errors.New("a learning rate must be a scalar float with the role optimizer")
@@ -188,6 +212,16 @@ func (s *Step) check(c *checker, state []Shape) error {
 		return fmt.Errorf("input %d is %v, want %d samples on axis 0 of some batch tensor", n, inputs[n], s.BatchSize)
 	}
 	return cmp.Or(sameShapes("input", inputs[:n], state), sameShapes("output", outputs[:n], state))
+}
+
+// checkFrozen returns an error unless a valid step returns each frozen variable as it has got it.
+func (s *Step) checkFrozen(state []Variable) error {
+	for i, v := range state {
+		if v.Role == Frozen && s.Function.Outputs[i] != Value(i) {
+			return fmt.Errorf("it changes the frozen variable %q", v.Name)
+		}
+	}
+	return nil
 }
 
 // checkPooled checks the list of gradients, given a valid function.

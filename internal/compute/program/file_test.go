@@ -74,7 +74,7 @@ func TestAnInvalidFileIsRejectedWithItsReason(t *testing.T) {
 		{`"bias"`, `""`, "variable 0 has no name"},
 		{`"bias"`, `"rate"`, `two variables have the name "rate"`},
 		{`"bias"`, `"a\n"`, "the name of variable 0 has a control character"},
-		{`"trainable"`, `"` + long + `"`, "want one of [trainable weight optimizer seed metric]"},
+		{`"trainable"`, `"` + long + `"`, "want one of [trainable weight frozen optimizer seed metric]"},
 		{`"float32[]"`, `"int32[]"`, "a trainable weight is int32[], want a float"},
 		{`"optimizer"`, `"weight"`, "a learning rate must be a scalar float with the role optimizer"},
 		{`"train"`, `"predict"`, `step 0: the kind is "predict", want train or test`},

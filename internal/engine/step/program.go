@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
 	"github.com/dlnode/dlnode/checkpoint"
@@ -28,6 +29,7 @@ import (
 //   - Losses and metrics are results of the program, whose terms travel in the headers: see program_trailers.go.
 //   - Commit runs the program's update in place of an optimizer, also for a test step: see program_commit.go.
 //   - All variables other than weights lie in one vector of the optimizer state.
+//   - Frozen variables are in no state, and only in the first checkpoint: see program_frozen.go.
 type programTrainer struct {
 	*traced.Program
 	further func(text string, kind program.Kind, batchSize int) (*traced.Step, error) // compiles the step of a batch
@@ -124,11 +126,15 @@ func (p *programTrainer) readStart(t *Task, path string) (*checkpoint.Snapshot, 
 	}
 	s := NewState(t)
 	weights, others := task.ProgramTensors(p.Program, s.ofProgram())
-	if err := task.ReadProgramTensors(path, append(weights, others...)); err != nil {
+	frozen, err := task.NewFrozenTensors(p.Program)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := task.ReadProgramTensors(path, slices.Concat(weights, others, frozen)); err != nil {
 		return nil, nil, t.Job.Blame("weights.from", err)
 	}
 	start := Snapshot(t, s)
-	start.Model = t.ModelTensors(s.params)
+	start.Model = append(weights, frozen...)
 	return start, nil, nil
 }
 

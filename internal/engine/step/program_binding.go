@@ -5,6 +5,7 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 )
 
@@ -36,6 +37,7 @@ func (p *programTrainer) bind(t *Task, s *State, a *Attempt) error {
 		next.Feed.consume(a.Fed)
 	}
 	a.program = boundStep{start: traced.Start{State: s.ofProgram(), Rate: t.rate(&next, s.Step)}, failure: s.Failure}
+	a.program.start.Frozen = task.ValuesOf(t.FrozenVariables())
 	bound, kind, isFirst := &a.program, program.Train, s.Samples == 0
 	if a.Kind == Evaluate {
 		kind, isFirst = program.Test, !s.IsValidating()

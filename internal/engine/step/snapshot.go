@@ -49,12 +49,17 @@ func snapshot(t *Task, s *State, meta Meta) *checkpoint.Snapshot {
 	if !t.LacksWeights() {
 		snap.Model = t.modelTensors(s)
 	}
+	if t.HasFrozenVariables() && s.Transition > 0 {
+		t.omitFrozenVariables(snap)
+	}
 	return snap
 }
 
 // sharesBase reports whether the checkpoints have a shared base. No other file can store quantized tensors.
 func (t *Task) sharesBase() bool {
-	return t.Job.Checkpoint.SharedBase || slices.ContainsFunc(tensors.Held(t.Trained), func(x checkpoint.Tensor) bool { return x.Values().Quantized() })
+	isQuantized := func(x checkpoint.Tensor) bool { return x.Values().Quantized() }
+	return t.Job.Checkpoint.SharedBase || t.HasFrozenVariables() ||
+		slices.ContainsFunc(tensors.Held(t.Trained), isQuantized)
 }
 
 // minSharedBytes is the size of frozen tensors from which checkpoints share them with the initial state.
@@ -84,6 +89,9 @@ func (t *Task) frozenNames() (names map[string]bool, size int64) {
 		if x.Use == nn.Frozen {
 			names[x.Name], size = true, size+4*int64(x.Len)
 		}
+	}
+	for _, x := range t.FrozenVariables() {
+		names[x.Name], size = true, size+4*int64(x.Values().Len())
 	}
 	return names, size
 }

@@ -77,9 +77,11 @@ func (t *Task) sharesDefinitions(snap *checkpoint.Snapshot) bool {
 
 // indexBase hashes the frozen tensors of the initial state, unless that has their hashes from its checkpoint or from another node.
 func (t *Task) indexBase(start *checkpoint.Snapshot) {
-	if names, _ := t.frozenNames(); len(names) > 0 && !numerics.UnindexedBase.In(t.Job.Numerics) {
+	mayIndex := t.HasFrozenVariables() || !numerics.UnindexedBase.In(t.Job.Numerics)
+	if names, _ := t.frozenNames(); len(names) > 0 && mayIndex {
 		frozen := slices.DeleteFunc(slices.Clone(start.Model), func(x checkpoint.Tensor) bool { return !names[x.Name] })
 		t.baseIndex = tensors.Index(frozen, start.BaseIndex)
+		t.baseDigest = t.baseIndex.Digest()
 	}
 	start.BaseIndex = t.baseIndex
 }
@@ -89,7 +91,7 @@ func (t *Task) indexBase(start *checkpoint.Snapshot) {
 func (t *Task) digestStart() [32]byte {
 	start := Snapshot(t, t.initial())
 	start.Sums = t.startSums
-	if t.LacksWeights() && t.Job.FollowsKeras() { // other jobs keep even this provisional fingerprint
+	if t.LacksWeights() && (t.Job.FollowsKeras() || t.Feed.Calls) { // other jobs keep even this provisional fingerprint
 		start.State = nil // zeros, which take seconds per gigabyte to hash
 	}
 	if t.baseIndex != nil {
@@ -101,7 +103,7 @@ func (t *Task) digestStart() [32]byte {
 	if t.baseIndex == nil {
 		return m.Digest()
 	}
-	return sha256.Sum256(fmt.Appendf(nil, "%x\n%x\n", m.Digest(), t.baseIndex.Digest()))
+	return sha256.Sum256(fmt.Appendf(nil, "%x\n%x\n", m.Digest(), t.baseDigest))
 }
 
 // optimizerSteps returns the number of steps accumulated in a checkpoint's optimizer state. Adam needs it for bias correction.

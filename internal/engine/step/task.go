@@ -27,6 +27,7 @@ type Task struct {
 	startDigest     [32]byte             // of start, without the run fingerprint
 	startSums       []checkpoint.FileSum // of the tensors in startDigest
 	baseIndex       pieces.Index         // of the frozen tensors of a fork; may be nil
+	baseDigest      [32]byte             // of baseIndex
 	earlierSteps    uint64               // of the nights before this one: see stepKey
 	surveyed        survey               // the result of surveyLengths, if planLength needs it
 	trainer         trainer              // what trains: layers or a program

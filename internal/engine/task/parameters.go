@@ -86,12 +86,12 @@ func (t *Task) randomTensors(skip map[string]bool) (all []checkpoint.Tensor) {
 // SetTensors fills a new task with the tensors of the whole model. params receives those of the trained part. The task shares the memory
 // of the tensors that it holds outside the state. SetTensors fails if a tensor is missing or has a different shape.
 func (t *Task) SetTensors(params []float32, src []checkpoint.Tensor) error {
-	return cmp.Or(tensors.Hold(t.Trained, src), tensors.Copy(t.vectorTensors(params), src))
+	return cmp.Or(t.holdFrozenVariables(src), tensors.Hold(t.Trained, src), tensors.Copy(t.vectorTensors(params), src))
 }
 
 // TakeTensors is like SetTensors, but leaves src undefined, so that no values are in memory twice.
 func (t *Task) TakeTensors(params []float32, src []checkpoint.Tensor) error {
-	return cmp.Or(tensors.Take(t.Trained, src), tensors.Move(t.vectorTensors(params), src))
+	return cmp.Or(t.holdFrozenVariables(src), tensors.Take(t.Trained, src), tensors.Move(t.vectorTensors(params), src))
 }
 
 // vectorTensors lists the tensors of the backbone and of params.
@@ -101,7 +101,7 @@ func (t *Task) vectorTensors(params []float32) []checkpoint.Tensor {
 
 // FrozenTensors lists the tensors that are outside the state, without copying.
 func (t *Task) FrozenTensors() []checkpoint.Tensor {
-	return append(t.Backbone.Tensors(), tensors.Held(t.Trained)...)
+	return slices.Concat(t.Backbone.Tensors(), tensors.Held(t.Trained), t.frozenVariables)
 }
 
 // drawParams runs the initializers of [nn.Model.InitParts] on all cores.
@@ -155,7 +155,7 @@ func (t *Task) WithTensors(src []checkpoint.Tensor) (_ *Task, params []float32, 
 func (t *Task) ModelTensors(params []float32) []checkpoint.Tensor {
 	all, held := t.vectorTensors(params), tensors.Held(t.Trained)
 	if len(held) == 0 {
-		return all
+		return append(all, t.frozenVariables...)
 	}
 	byName := make(map[string]checkpoint.Tensor, len(all)+len(held))
 	for _, x := range append(all, held...) {
@@ -178,6 +178,9 @@ func must(err error) {
 // HeldBytes returns the size of the frozen tensors that the trained part holds outside the state. If the task has neither their values nor
 // WeightBytes, it is a lower bound, which assumes that pretrained weights have 16 bits.
 func (t *Task) HeldBytes() (n int64) {
+	if t.Program != nil {
+		return t.Program.FrozenBytes()
+	}
 	for i, x := range t.Trained.HeldTensors() {
 		if v := floats.Values(t.Trained.HeldValues(i)); v.Len() > 0 || t.Job.Weights == nil {
 			n += v.Type().Bytes(x.Len)

@@ -3,17 +3,16 @@ package task
 import (
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/dlnode/dlnode/checkpoint"
-	"github.com/dlnode/dlnode/internal/engine/tensors"
-	"github.com/dlnode/dlnode/internal/format/floats"
 	"github.com/dlnode/dlnode/internal/format/safetensors"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
-// ReadProgramTensors fills tensors from a safetensors file, which must have each in float32, with the same name and
-// shape. Unlike the weights of layers, they may be infinite or NaN, as the start of a running minimum is.
+// ReadProgramTensors fills tensors from a safetensors file, which must have each with the same name, shape and type.
+// Unlike the weights of layers, they may be infinite or NaN, as the start of a running minimum is.
 func ReadProgramTensors(path string, all []checkpoint.Tensor) (err error) {
 	f, err := files.OpenStored(path)
 	if err != nil {
@@ -34,17 +33,18 @@ func ReadProgramTensors(path string, all []checkpoint.Tensor) (err error) {
 	}
 	for _, x := range all {
 		stored, isStored := byName[x.Name]
-		data := tensors.Bytes(x.Data)
+		values := x.Values()
 		switch {
 		case !isStored:
 			return fmt.Errorf("%s has no tensor %s", path, x.Name)
 		case !slices.Equal(stored.Shape, x.Shape):
 			const text = "%s: shape mismatch: %s is %v, but the program needs %v"
 			return fmt.Errorf(text, path, x.Name, stored.Shape, x.Shape)
-		case stored.DType != floats.F32 || stored.Size != int64(len(data)):
-			return fmt.Errorf("%s: %s has the dtype %s, but the program needs F32", path, x.Name, stored.DType)
+		case stored.DType != values.Type() || stored.Size != values.Type().Bytes(values.Len()):
+			const text = "%s: %s has the dtype %s, but the program needs %s"
+			return fmt.Errorf(text, path, x.Name, stored.DType, values.Type())
 		}
-		if _, err := f.ReadAt(data, stored.Offset); err != nil {
+		if err := values.Read(io.NewSectionReader(f, stored.Offset, stored.Size)); err != nil {
 			return fmt.Errorf("%s: tensor %s: %w", path, x.Name, err)
 		}
 	}

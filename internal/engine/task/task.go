@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
 	"github.com/dlnode/dlnode/internal/data/supply"
@@ -49,6 +50,8 @@ type Task struct {
 	TableOptimizers []optim.Optimizer // one for each sparse table of Trained; they differ only in its name and size
 
 	WeightBytes float64 // of a frozen pretrained weight that is not loaded yet; 0 if unknown
+
+	frozenVariables []checkpoint.Tensor // of Program: see program_frozen.go
 
 	spec      nn.Spec       // of Model
 	evaluates bool          // see ForEvaluation

@@ -16,6 +16,7 @@
 //
 //	program.go, text.go   the program of a job, and its form in a job file
 //	state.go              where the variables lie in the vectors of a training state
+//	frozen.go             the variables that no step changes, which lie outside these
 //	step.go, slots.go     one compiled step; where its tensors lie in memory
 //	batch.go              how microbatches share tensors of any shapes
 //	pooled.go             steps whose microbatches are whole batches

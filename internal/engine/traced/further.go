@@ -110,7 +110,8 @@ func (p *Program) compileFurther(text string, isOnHost bool) (*Step, error) {
 		return nil, err
 	}
 	isSame := func(a program.Variable, b variable) bool {
-		return a.Name == b.Name && a.Role == b.Role && a.IsLearningRate == b.IsLearningRate && a.Shape.Equal(b.Shape)
+		hasSameType := a.Shape.Equal(b.Shape) && a.Storage == b.Storage
+		return a.Name == b.Name && a.Role == b.Role && a.IsLearningRate == b.IsLearningRate && hasSameType
 	}
 	if len(file.Steps) != 1 || !slices.EqualFunc(file.State, p.variables, isSame) {
 		return nil, errors.New("it must have the variables of the job's program, and one step")

@@ -23,6 +23,9 @@ func (p *Program) pooledPlan(described *program.Step, f *program.Function) (*div
 	pooling := divide.Pooling{Batches: p.config.Pooled, Assertions: len(described.Assertions)}
 	pooling.Results = described.Results
 	for _, v := range p.variables {
+		if v.isFrozen() { // so that freezing changes no plan
+			v.Role = program.Weight
+		}
 		pooling.State = append(pooling.State, v.Variable)
 	}
 	added := program.Value(len(f.Ops) - len(described.Function.Ops)) // before all other operations

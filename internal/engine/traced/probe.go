@@ -7,6 +7,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/numerics"
 	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
 // A Probe runs one train step in the way of a node, so that a client can compare the results with its own. Its
@@ -14,6 +15,8 @@ import (
 type Probe struct {
 	*Program
 	Logs []string
+
+	FrozenValues []floats.Values // as in a Start; the caller sets them
 }
 
 // NewProbe compiles a file with one train step. It divides the batch in two.
@@ -26,7 +29,7 @@ func NewProbe(file *program.File) (*Probe, error) {
 	if err != nil {
 		return nil, err
 	}
-	probe := &Probe{p, file.Steps[0].Logs}
+	probe := &Probe{Program: p, Logs: file.Steps[0].Logs}
 	return probe, checkMemory("a traced step", probe.Bytes())
 }
 
@@ -61,7 +64,7 @@ func (p *Probe) Bytes() int64 {
 		samples += 2 * int64(StoredLen(shape)) // as it is read, and as a tensor
 	}
 	vectors := int64(lenOf(p.Weights)) + int64(p.OthersLen()) + 3*int64(p.GradientLen()) + samples
-	return 4*vectors + n.Node + n.Exchanged + n.Thread + int64(p.Main.Microbatches())*n.Pass
+	return 4*vectors + p.FrozenBytes() + n.Node + n.Exchanged + n.Thread + int64(p.Main.Microbatches())*n.Pass
 }
 
 // NewState returns a state of zeros.
@@ -72,7 +75,7 @@ func (p *Program) NewState() State {
 // Run replaces a state by the next one, and returns the logs. batch has the shapes of Main.Batch. team and stop are as
 // in a Runner.
 func (p *Probe) Run(state State, batch []program.Tensor, team kernel.Team, stop func() bool) ([]program.Tensor, error) {
-	s, start := p.Main, Start{State: state, KeepsRate: true}
+	s, start := p.Main, Start{State: state, Frozen: p.FrozenValues, KeepsRate: true}
 	runner, shared, passes := &Runner{Team: team, Stop: stop}, s.NewShared(start), make([]Pass, s.Microbatches())
 	for i := range passes {
 		passes[i].Begin(s, i, make([]float32, p.GradientLen()))

@@ -46,6 +46,8 @@ func (c Config) largest() int { return max(c.Batch, c.LargestTest, c.LargestFed)
 type Program struct {
 	// Weights and Others list the tensors in the two vectors of a [State].
 	Weights, Others []Stored
+	// Frozen lists the variables that are in neither.
+	Frozen []FrozenTensor
 	// Windows lists the tensors of the gradient, and then the flags of the guards. There is at least one.
 	Windows []Window
 	// Scalars names the elements of the logs of all steps. The loss is the first, if there is one.

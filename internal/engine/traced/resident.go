@@ -29,6 +29,8 @@ type Resident struct {
 	isNewer bool  // the device has updated it since its vectors were current
 	ranges  map[vectorRange]*rangeSum
 
+	hasFrozen bool // the device has the frozen variables
+
 	lost atomic.Pointer[lostState]
 }
 
@@ -71,6 +73,7 @@ func (r *Resident) drop(failure error) {
 		r.lost.Store(&lostState{r.held, failure})
 	}
 	r.held, r.isNewer = State{}, false
+	r.hasFrozen = r.hasFrozen && failure == nil
 	r.forgetSums()
 }
 
@@ -105,6 +108,9 @@ func (r *Resident) fetch() error {
 	converted := map[*variable][]byte{}
 	for i := range r.program.variables {
 		v := &r.program.variables[i]
+		if v.isFrozen() {
+			continue
+		}
 		data := tensors.Bytes(v.of(r.held))
 		if v.Shape.Type != program.Float32 {
 			data = make([]byte, v.Shape.Bytes())
@@ -136,8 +142,9 @@ func (r *Resident) hold(s State) error {
 	}
 	r.drop(nil)
 	for i := range r.program.variables {
-		v := &r.program.variables[i]
-		r.device.Write(r.variable(i), v.load(v.of(s)).Data)
+		if v := &r.program.variables[i]; !v.isFrozen() {
+			r.device.Write(r.variable(i), v.load(v.of(s)).Data)
+		}
 	}
 	r.held = s
 	err := r.verifyCopy()

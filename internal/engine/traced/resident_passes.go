@@ -149,6 +149,9 @@ func (p *Passes) Begin(ctx context.Context, r *Resident, s Share, progress func(
 			return err
 		}
 	}
+	if err := r.holdFrozen(s.Start.Frozen); err != nil {
+		return err
+	}
 	return r.hold(s.Start.State)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/engine/tensors"
+	"github.com/dlnode/dlnode/internal/format/floats"
 )
 
 // A State has the variables of a program in two vectors. Early stopping restores only the first.
@@ -31,6 +32,8 @@ type Stored struct {
 // A Start is the state as a step sees it.
 type Start struct {
 	State
+	Frozen []floats.Values // in the order and the types of Program.Frozen
+
 	Rate      float64 // replaces the learning rate, unless the step changes that itself
 	KeepsRate bool    // Rate does not apply
 
@@ -41,7 +44,8 @@ type Start struct {
 
 type variable struct {
 	program.Variable
-	off, len int // in its vector
+	off, len    int // in its vector; 0 if it is frozen
+	frozenIndex int // in Program.Frozen
 }
 
 func (v *variable) isWeight() bool { return v.Role == program.Trainable || v.Role == program.Weight }
@@ -59,7 +63,7 @@ func (v *variable) of(s State) []float32 {
 	return s.Others[v.off:][:v.len]
 }
 
-// placeVariables sets variables, Weights and Others.
+// placeVariables sets variables, Weights, Others and Frozen.
 func (p *Program) placeVariables(all []program.Variable) error {
 	isTaken := map[string]bool{}
 	for _, described := range all {
@@ -67,6 +71,16 @@ func (p *Program) placeVariables(all []program.Variable) error {
 		shape := v.Shape.Dims
 		if v.Shape.Type != program.Float32 || len(shape) == 0 {
 			shape = []int{v.len}
+		}
+		name := strings.ReplaceAll(v.Name, "/", "_")
+		if isTaken[name] {
+			return fmt.Errorf("two variables would be stored under the name %q", name)
+		}
+		isTaken[name] = true
+		if v.isFrozen() {
+			p.variables = append(p.variables, variable{Variable: described, frozenIndex: len(p.Frozen)})
+			p.Frozen = append(p.Frozen, FrozenTensor{name, shape, v.len, storageTypes[v.Storage]})
+			continue
 		}
 		list := &p.Others
 		if v.isWeight() {
@@ -76,11 +90,6 @@ func (p *Program) placeVariables(all []program.Variable) error {
 		if v.len > math.MaxInt32-v.off {
 			return fmt.Errorf("the variables have more than %d elements", math.MaxInt32)
 		}
-		name := strings.ReplaceAll(v.Name, "/", "_")
-		if isTaken[name] {
-			return fmt.Errorf("two variables would be stored under the name %q", name)
-		}
-		isTaken[name] = true
 		if v.len > 0 {
 			*list = append(*list, Stored{name, shape, v.off, v.len})
 		}
@@ -135,6 +144,8 @@ func (v *variable) store(elements []float32, data []byte) {
 func (s *Step) readState(slots []program.Tensor, start Start) {
 	for i := range s.program.variables {
 		switch v := &s.program.variables[i]; {
+		case v.isFrozen():
+			slots[i] = v.frozenInput(start.Frozen)
 		case s.takesRate(i, start):
 			slots[i] = program.TensorFrom(v.Shape, start.Rate)
 		case v.Role == program.Metric && start.Initial != nil:

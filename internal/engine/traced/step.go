@@ -205,7 +205,7 @@ func (s *Step) compile() error {
 	s.indexWindows()
 	isSent := s.sentSlots()
 	for index, stage := range s.plan.Stages {
-		s.prepare = append(s.prepare, fast.Compile(stage.Prepare.Function, fast.Options{}))
+		s.prepare = append(s.prepare, s.program.compileCall(stage.Prepare.Function, stage.Prepare.Args, fast.Options{}))
 		var variants []*fast.Plan
 		for variant, call := range stage.Compute {
 			options := fast.Options{Reported: s.finalOutputs(index, variant, isSent)}
@@ -214,7 +214,7 @@ func (s *Step) compile() error {
 					options.Intermediate = append(options.Intermediate, i)
 				}
 			}
-			variants = append(variants, fast.Compile(call.Function, options))
+			variants = append(variants, s.program.compileCall(call.Function, call.Args, options))
 		}
 		s.compute = append(s.compute, variants)
 	}
@@ -305,7 +305,7 @@ func (s *Step) compileUpdate() {
 		}
 		changing.Outputs = append(changing.Outputs, value)
 	}
-	s.update, s.replaces = fast.Compile(&changing, options), options.Replaces
+	s.update, s.replaces = s.program.compileCall(&changing, s.plan.Update.Args, options), options.Replaces
 	s.results = newLayout(changing.OutputShapes())
 	for i := range changing.Outputs {
 		if _, isInPlace := s.replaces[i]; !isInPlace {
@@ -314,6 +314,6 @@ func (s *Step) compileUpdate() {
 	}
 	if len(s.replaces) > 0 && len(s.assertions) > 0 {
 		changing.Outputs = changing.Outputs[len(changing.Outputs)-len(s.assertions):]
-		s.precheck = fast.Compile(&changing, fast.Options{})
+		s.precheck = s.program.compileCall(&changing, s.plan.Update.Args, fast.Options{})
 	}
 }

@@ -32,7 +32,7 @@ def encode(state: Iterable[Entry], steps: Iterable[FileStep]) -> bytes:
 
 def _variable(entry: Entry) -> Json:
     fields = {"name": entry.name, "shape": _shape(entry), "role": entry.role, "learning_rate": entry.is_learning_rate}
-    return _without_zeros(fields)
+    return _without_zeros(fields | {"storage": entry.storage})
 
 
 def _step(step: FileStep) -> Json:

@@ -1,4 +1,7 @@
-"""The variables of a tensor program, and the form that they have in checkpoints, where all tensors are float32."""
+"""The variables of a tensor program, and the form that they have in checkpoints, where all tensors are float32.
+
+A frozen variable is only in the initial state, and there it has its own type.
+"""
 
 from collections.abc import Iterable
 from typing import Any, NamedTuple
@@ -7,7 +10,8 @@ import numpy as np
 
 Arrays = dict[str, Any]  # by the names of the state
 
-WEIGHT_ROLES = "trainable", "weight"
+FROZEN = "frozen"  # the role of a weight that no step of a run changes
+WEIGHT_ROLES = "trainable", "weight", FROZEN
 
 LATER_STEP = 37  # at which schedules and warm-ups differ from their start
 
@@ -28,12 +32,13 @@ class Held:
 
 class Entry(NamedTuple):
     name: str  # the role and a number, since a framework's names depend on what else the process has built
-    role: str  # "trainable", "weight", "optimizer", "seed" or "metric"
+    role: str  # "trainable", "weight", "frozen", "optimizer", "seed" or "metric"
     dtype: str  # in the file, where a float16 is a float32
     shape: tuple[int, ...]
     variable: Any  # of the framework, or a Held
     label: str  # for messages
     is_learning_rate: bool  # whether the job gives it its value
+    storage: str = ""  # "bfloat16" or "float16" for a frozen variable of that type, whose arrays have its bits as int16
 
 
 def stored_name(entry: Entry) -> str:
@@ -42,6 +47,8 @@ def stored_name(entry: Entry) -> str:
 
 def encoded(entry: Entry, value: Any) -> Any:
     """Return the stored form of a value. A variable of another type than float32 has an element for each byte."""
+    if entry.storage:
+        return np.atleast_1d(np.ascontiguousarray(value).view("int16"))
     array = np.atleast_1d(np.ascontiguousarray(value, entry.dtype))
     return array if entry.dtype == "float32" else array.ravel().view("uint8").astype("float32")
 

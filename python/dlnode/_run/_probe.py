@@ -7,16 +7,16 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from dlnode._graph._file import as_text
-from dlnode._graph._state import Arrays, Entry, decoded, encoded, stored_name
+from dlnode._graph._state import FROZEN, Arrays, Entry, decoded, stored_name
 from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
 from dlnode._run._process import INVALID_JOB, query
-from dlnode._run._tensors import read_arrays, read_sizes, save_arrays
+from dlnode._run._tensors import read_arrays, read_sizes, save_variables
 
 
 class Stepped(NamedTuple):
-    state: Arrays  # after the step, without the empty variables
+    state: Arrays  # after the step, without the empty and the frozen variables
     logs: Arrays
 
 
@@ -42,9 +42,8 @@ def run_step(
     """
     directory.mkdir(parents=True)
     entries = [entry for entry in entries if state[entry.name].size]
-    inputs = {stored_name(entry): encoded(entry, state[entry.name]) for entry in entries}
-    inputs |= {f"batch/{i}": _stored(tensor) for i, tensor in enumerate(batch) if tensor.size}
-    save_arrays(directory / "inputs.safetensors", inputs)
+    vectors = {f"batch/{i}": _stored(tensor) for i, tensor in enumerate(batch) if tensor.size}
+    save_variables(directory / "inputs.safetensors", entries, (state[entry.name] for entry in entries), vectors)
     _probe(directory, file, "inputs.safetensors", "results.safetensors")
     results = directory / "results.safetensors"
 
@@ -52,7 +51,8 @@ def run_step(
         ((_, array),) = read_arrays(results, [name])  # an open file would keep all that was read in memory
         return array
 
-    after = {entry.name: summary(decoded(entry, read(stored_name(entry)))) for entry in entries}
+    changing = (entry for entry in entries if entry.role != FROZEN)
+    after = {entry.name: summary(decoded(entry, read(stored_name(entry)))) for entry in changing}
     names = [name for name, _ in read_sizes(results) if name.startswith("log/")]
     return Stepped(after, {name.removeprefix("log/"): summary(read(name)) for name in names})
 

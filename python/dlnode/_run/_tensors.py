@@ -1,15 +1,20 @@
 """Writes and reads safetensors files of NumPy arrays."""
 
+import json
 import math
 import os
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import safetensors
 import safetensors.numpy
+
+from dlnode._graph._state import Entry, encoded, stored_name
+
+_STORED_TYPES = {"": ("F32", 4), "bfloat16": ("BF16", 2), "float16": ("F16", 2)}  # each with the bytes of an element
 
 
 def save_arrays(path: Path, arrays: Mapping[str, Any]) -> None:
@@ -20,6 +25,39 @@ def save_arrays(path: Path, arrays: Mapping[str, Any]) -> None:
         if code := re.search(r"os error (\d+)", str(error)):
             raise OSError(int(code[1]), os.strerror(int(code[1])), str(path)) from error
         raise
+
+
+def save_variables(
+    path: Path, entries: Sequence[Entry], values: Iterable[Any], vectors: Mapping[str, Any] | None = None
+) -> None:
+    """Write the variables of a program, and some further vectors of float32.
+
+    It takes one value at a time, so that no copy of a whole state is in memory. Unlike NumPy, it knows bfloat16.
+    """
+    described = [(stored_name(entry), entry.storage, _stored_shape(entry)) for entry in entries]
+    described += ((name, "", vector.shape) for name, vector in (vectors or {}).items())
+    header, end = {}, 0
+    for name, storage, shape in described:
+        dtype, size = _STORED_TYPES[storage]
+        start, end = end, end + size * math.prod(shape)
+        header[name] = {"dtype": dtype, "shape": shape, "data_offsets": [start, end]}
+    text = json.dumps(header, separators=(",", ":")).encode()
+    text += b" " * (-len(text) % 8)
+    try:
+        with path.open("wb") as file:
+            file.write(len(text).to_bytes(8, "little") + text)
+            for entry, value in zip(entries, values, strict=True):
+                file.write(encoded(entry, value).ravel())
+            for vector in (vectors or {}).values():
+                file.write(np.ascontiguousarray(vector))
+    except OSError as error:  # that of a write names no file
+        raise OSError(error.errno, error.strerror, str(path)) from error
+
+
+def _stored_shape(entry: Entry) -> tuple[int, ...]:
+    if entry.dtype == "float32":
+        return tuple(map(int, entry.shape)) or (1,)
+    return (int(math.prod(entry.shape)) * np.dtype(entry.dtype).itemsize,)
 
 
 def load_arrays(path: Path) -> dict[str, Any]:

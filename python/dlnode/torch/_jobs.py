@@ -7,6 +7,7 @@ nothing else of the run (`feed.calls`). So a run serves any call whose values it
 import collections
 import contextlib
 import functools
+import itertools
 import shlex
 import tempfile
 import weakref
@@ -20,7 +21,7 @@ import torch
 from dlnode._data._samples import rows_of
 from dlnode._data._store import store_batch
 from dlnode._graph._file import as_text
-from dlnode._graph._state import Entry, encoded, stored_name
+from dlnode._graph._state import FROZEN
 from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._refusals import TranslationError, require
@@ -29,7 +30,7 @@ from dlnode._run._child import ProgramError
 from dlnode._run._options import Options
 from dlnode._run._pooling import Pooling
 from dlnode._run._probe import plan_step
-from dlnode._run._tensors import save_arrays
+from dlnode._run._tensors import save_variables
 from dlnode._run._workspace import Run, Workspace
 from dlnode.torch._nodes import Nodes, Outcome
 from dlnode.torch._runs import _interrupted
@@ -42,7 +43,7 @@ from dlnode.torch._runs._replay import Replay
 from dlnode.torch._runs._slots import Form, Slot, State, digests_of
 from dlnode.torch._trace._changes import refusal
 from dlnode.torch._trace._results import room_for
-from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, idle_program
+from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, frozen_among, idle_program
 from dlnode.torch._updates import Update
 
 __all__ = ["Demand", "Jobs", "OtherRulesError", "digests_of"]
@@ -437,7 +438,8 @@ class Jobs:
         if not demand.is_training and (ended := self._ended) and ended.part and demand.size <= ended.largest:
             # The last bits of the results must not depend on whether the nodes of that run are still up.
             plan = plan | {"batch": plan["batch"] | {"microbatch": min(ended.part, demand.size)}}
-        slots = [Slot.of(variable) for variable in demand.variables]
+        frozen = frozen_among(demand.variables, demand.written)  # a call that writes one of these needs another run
+        slots = [Slot.of(v)._replace(role=FROZEN) if v in frozen else Slot.of(v) for v in demand.variables]
         arrays = main.arrays(demand.example.batch, demand.example.numbers, 0, [0, 0, 0])
         sample_bytes = max(1, sum(array.nbytes for array in arrays) // demand.size)
         largest = max(self._largest, min(_EVALUATED_SAMPLES, _EVALUATED_BYTES // sample_bytes))
@@ -450,8 +452,8 @@ class Jobs:
         directory = Path(tempfile.mkdtemp(dir=self.workspace.scratch))
         examples = {f"x{number}": _example(array, demand.size) for number, array in enumerate(arrays, 1)}
         store_batch(directory / "example", examples)
-        values = [variable.stored(variable.value) for variable in demand.variables]
-        _save_state(directory / _job_file.WEIGHTS, form.entries, [*values, np.zeros(FILLER.shape)])
+        values = (variable.stored(variable.value) for variable in demand.variables)
+        save_variables(directory / _job_file.WEIGHTS, form.entries, itertools.chain(values, [np.zeros(FILLER.shape)]))
         _job_file.write_job(directory / "job.yaml", _job(form, plan, program, list(examples)), {})
         form.files = _interrupted.hashes_of_job(directory)
         return self.workspace.add(directory, "torch", 0, version=_interrupted.VERSION, given=form.as_json()), form
@@ -468,15 +470,10 @@ def _example(array: Any, samples: int) -> Any:
     return rows.astype("float32") if rows.dtype.kind == "u" else rows
 
 
-def _save_state(path: Path, entries: list[Entry], values: list[Any]) -> None:
-    save_arrays(path, {stored_name(entry): encoded(entry, value) for entry, value in zip(entries, values)})
-
-
 def _job(form: Form, plan: Json, program: bytes, inputs: list[str]) -> Json:
     arrays = {"path": "example", "inputs": [{"name": name} for name in inputs], "allow_nonfinite": True}
     return {
         "name": "torch",
-        "definitions": "keras",
         "data": {"arrays": arrays},
         "weights": {"from": _job_file.WEIGHTS},
         "program": {"steps": program.decode()},

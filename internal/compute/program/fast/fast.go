@@ -54,6 +54,9 @@ type Options struct {
 	// Replaces has an input of the same shape for some outputs, each input at most once. A run writes such an output
 	// over its input, and ignores the tensor that it is given for the output. It must not be reported.
 	Replaces map[int]int
+	// Stored has the type of each input of float32 whose elements are stored in 16 bits. A run takes such an input with
+	// its [StoredShape]. No output may replace it.
+	Stored map[int]program.Storage
 }
 
 // A compiler has what the graphs of a function and of its bodies share.
@@ -77,8 +80,11 @@ func Compile(f *program.Function, options Options) *Plan {
 	inputs := make([]view, len(f.Inputs))
 	for i, shape := range f.Inputs {
 		inputs[i] = c.newHome(shape, 1+i).as(shape.Dims...)
+		if storage := options.Stored[i]; storage != "" {
+			inputs[i].of.storage, p.inputs[i] = storage, StoredShape(shape)
+		}
 	}
-	outputs := g.own(g.lower(f, inputs))
+	outputs := g.own(g.allWidened(g.lower(f, inputs)))
 	var replaced, replacing []*tensor
 	for i, t := range outputs {
 		if input, ok := options.Replaces[i]; ok && t.len > 0 {

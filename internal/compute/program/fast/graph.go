@@ -11,6 +11,7 @@ import (
 type tensor struct {
 	id       int // ascending in the order of creation, within a plan
 	typ      program.Type
+	storage  program.Storage // of an input of float32 that has 16 bits: see stored.go
 	len      int
 	constant []byte // the elements of a constant
 	node     *node  // that computes the tensor; nil for constants and inputs, and after compilation
@@ -27,7 +28,12 @@ type tensor struct {
 	size   int // in bytes; set at the end of the compilation
 }
 
-func (t *tensor) bytes() int { return t.len * t.typ.Size() }
+func (t *tensor) bytes() int {
+	if t.storage != "" {
+		return 2 * t.len
+	}
+	return t.len * t.typ.Size()
+}
 
 // placeIn makes the tensor a part of another one.
 func (t *tensor) placeIn(outer *tensor, offset int) {

@@ -67,6 +67,11 @@ func (g *graph) gather(op *program.Op, x, indices view) (_ view, ok bool) {
 	results, _ := g.newResults(op.Results)
 	result := results[0]
 	l := newLocator(op.Indexing, x.layout, indices, result.layout)
+	if x.isNarrow() && l.slicesWindow.IsContiguous() && l.operandWindow.IsContiguous() {
+		g.addTask(&narrowGather{l, result.of, x.of}, result.of, x, indices)
+		return result, l.sliceCost() <= maxItemCost
+	}
+	x = g.widened(x)
 	g.addTask(&gather{l, result.of, x.of, newMover(x.of.typ, l.slicesWindow, l.operandWindow)}, result.of, x, indices)
 	return result, l.sliceCost() <= maxItemCost
 }

@@ -31,6 +31,7 @@ func wantedOrders(f *program.Function) map[program.Value][]int {
 // lowerOp returns the results of an operation. wanted is the order of axes that the first result should have in
 // memory, or nil.
 func (g *graph) lowerOp(op *program.Op, args []view, wanted []int) []view {
+	args = g.readable(op, args)
 	switch {
 	case op.Code == program.While:
 		return g.while(op, args)
@@ -52,7 +53,7 @@ func (g *graph) lowerOp(op *program.Op, args []view, wanted []int) []view {
 				return []view{result}
 			}
 		}
-		return g.fallback(op, args)
+		return g.fallback(op, g.allWidened(args))
 	})
 }
 

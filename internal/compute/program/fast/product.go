@@ -31,6 +31,9 @@ func (g *graph) dot(x, y view, axes *program.DotAxes, wanted []int) view {
 	if len(wanted) == 0 && a.isBetterOnTheRight(b) {
 		a, b = b, a
 	}
+	if a.isNarrow() || b.isNarrow() {
+		a, b = g.narrowOnTheRight(a, b)
+	}
 	left, rows := g.matrices(a, false)
 	right, cols := g.matrices(b, b.of.invariant && g.hoists)
 
@@ -128,10 +131,15 @@ func asMatrices(v view, batch, free, sum []int) (m matrices, ok bool) {
 
 // from returns the elements of a matrix, from an index along its free axes and one along its contracted axes on.
 func (m *matrices) from(w *Workspace, matrix, free, sum int) []float32 {
+	return w.floats(m.of)[m.at(matrix, free, sum):]
+}
+
+// at returns the position of the first of these elements.
+func (m *matrices) at(matrix, free, sum int) int {
 	if !m.alongSum {
 		free, sum = sum, free
 	}
-	return w.floats(m.of)[m.Position(matrix)+free*m.stride+sum:]
+	return m.Position(matrix) + free*m.stride + sum
 }
 
 // A matrixProduct computes c[m,n] = a[m,k]·b[k,n] for each matrix of a batch. Its items are strips of c: of rows if
@@ -199,8 +207,18 @@ func (p *matrixProduct) patch(w *Workspace, s *kernel.Scratch, matrix, i0, i1, j
 	c := w.floats(p.c.of)[p.c.Position(matrix)+i0*p.c.stride+j0:]
 	some := int(max(2*checkCost/kernel.ProductCost(m, n, 1), 1))
 	for k := 0; k < p.k && (k == 0 || !w.stopped()); k += some {
-		a, b := p.a.from(w, matrix, i0, k), p.b.from(w, matrix, j0, k)
-		kernel.Gemm(s, !p.a.alongSum, p.b.alongSum, m, n, min(some, p.k-k),
-			a, p.a.stride, b, p.b.stride, c, p.c.stride, k > 0)
+		a, terms := p.a.from(w, matrix, i0, k), min(some, p.k-k)
+		if !p.b.isNarrow() {
+			kernel.Gemm(s, !p.a.alongSum, p.b.alongSum, m, n, terms,
+				a, p.a.stride, p.b.from(w, matrix, j0, k), p.b.stride, c, p.c.stride, k > 0)
+			continue
+		}
+		b := w.halves(p.b.of)
+		b.Bits = b.Bits[p.b.at(matrix, j0, k):]
+		s.Multiply(&kernel.Product{
+			M: m, N: n, K: terms, C: c, Stride: p.c.stride, Accumulate: k > 0,
+			A: kernel.Factor{Values: kernel.Values{Float32: a}, Stride: p.a.stride, Transposed: !p.a.alongSum},
+			B: kernel.Factor{Values: kernel.Values{Half: b}, Stride: p.b.stride, Transposed: p.b.alongSum},
+		})
 	}
 }

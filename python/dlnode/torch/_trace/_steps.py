@@ -3,7 +3,8 @@
 import functools
 import hashlib
 import itertools
-from collections.abc import Mapping, Sequence
+import math
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import Any, NamedTuple
 
@@ -11,10 +12,10 @@ import numpy as np
 import torch
 
 from dlnode._graph import _file
-from dlnode._graph._functions import POOL, Builder, Function, Op, Value
+from dlnode._graph._functions import POOL, TYPES, Builder, Function, Op, Value
 from dlnode._graph._layouts import inverse, pick
 from dlnode._graph._prune import all_ops, pruned, substituted, used_inputs
-from dlnode._graph._state import Entry
+from dlnode._graph._state import FROZEN, WEIGHT_ROLES, Entry
 from dlnode._patching import without_collections
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._batches import Batch
@@ -25,6 +26,8 @@ from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._results import Result, Words, packed_logs, room_for, short_logs
 
 FILLER = Entry("filler", "weight", "float32", (1,), None, "", False)  # since a job needs a weight
+
+_LEAST_FROZEN_BYTES = 1 << 20  # fewer cost a state little, and there a later call can change them without a new run
 
 
 @dataclass(eq=False)
@@ -42,8 +45,9 @@ class Variable:
     def is_gradient(self) -> bool:
         return self.path.endswith(".grad")
 
-    def entry(self, name: str) -> Entry:
-        return Entry(name, self.role, self.dtype, tuple(pick(self.shape, self.order)), None, self.path, False)
+    def entry(self, name: str, is_frozen: bool = False) -> Entry:
+        role = FROZEN if is_frozen else self.role
+        return Entry(name, role, self.dtype, tuple(pick(self.shape, self.order)), None, self.path, False)
 
     def stored(self, tensor: torch.Tensor | None) -> Any:
         """Return a value as the nodes have it."""
@@ -58,6 +62,13 @@ class Variable:
         """Return what its place holds, unless that is another variable now."""
         tensor = snapshot.tensors.get(self.path)
         return tensor if tensor is not None and tuple(tensor.shape) == self.shape else None
+
+
+def frozen_among(variables: Iterable[Variable], written: Collection[Variable]) -> set[Variable]:
+    """Return the weights that the nodes should hold outside their state. That changes no result."""
+    unwritten = (variable for variable in variables if variable.role in WEIGHT_ROLES and variable not in written)
+    floats = {variable for variable in unwritten if TYPES[variable.dtype] == "float32" and all(variable.shape)}
+    return floats if 4 * sum(math.prod(variable.shape) for variable in floats) >= _LEAST_FROZEN_BYTES else set()
 
 
 class Guard(NamedTuple):
@@ -263,7 +274,8 @@ class Step:
         return _hash([(*slot[0][1:4], *slot[1:]) for slot in slots], counts, described)
 
     def own_layout(self, pooled: int = 1) -> Layout:
-        entries = [variable.entry(f"v/{index}") for index, variable in enumerate(self.variables)]
+        frozen = frozen_among(self.variables, self.writes)
+        entries = [variable.entry(f"v/{index}", variable in frozen) for index, variable in enumerate(self.variables)]
         places = {variable: index for index, variable in enumerate(self.variables)}
         return Layout([*entries, FILLER], places, room_for(pooled), pooled)
 
