@@ -25,11 +25,12 @@ from dlnode.torch._lost import Lost
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._objects import Objects, Shown, Values
 from dlnode.torch._source import Source
-from dlnode.torch._trace import _audit, _memory, _results
+from dlnode.torch._trace import _audit, _results
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._conditions import FAILED_GUARD
+from dlnode.torch._trace._experience import Experience
 from dlnode.torch._trace._steps import Variable
-from dlnode.torch._trace._tracer import Experience, Position, Taken, Tracer
+from dlnode.torch._trace._tracer import Position, Taken, Tracer
 from dlnode.torch._updates import Update, Updates
 
 _PLANNED = 16  # the batches whose steps are traced before the nodes get any
@@ -114,7 +115,7 @@ class Call:
     def _epoch(self, demand: Demand) -> Generator[Any]:
         """Yield the results of the next updates, as far as one run can compute them."""
         self._require_no_changes(demand.first)
-        _memory.collect(self.tracer.snapshot)
+        self.tracer.attempts.collect(self.tracer.snapshot)
         nodes = self._nodes = self.jobs.nodes_for(demand, self.updates.seed)
         nodes.on_progress = _Reading(self, nodes).advise
         self._written = [variable for variable in demand.variables if variable in demand.written]
@@ -198,8 +199,8 @@ class Call:
         for taken in update.batches:
             taken.trace.copy_numbers()
         self.experience.results += len(update.batches)
-        if update.first:  # no code of the user's has run since the first trace
-            self._unaudited = _audit.latest_of_each_kind([*self._unaudited, *update.batches])
+        if update.first or update.batches[0].trace.structure in self.experience.trusted:  # or it serves no other batch
+            self._unaudited = _audit.oldest_of_each_kind(self.tracer, [*self._unaudited, *update.batches])
         self._passed.append(self._last)
         while self._passed and not nodes.has_state_after(self._passed[0].batches - self._first):
             self._passed.popleft()
@@ -218,7 +219,7 @@ class Call:
 
     def _end_epoch(self, nodes: Nodes, demand: Demand) -> None:
         self.objects.arm()
-        _memory.collect(self.tracer.snapshot)
+        self.tracer.attempts.collect(self.tracer.snapshot)
         for variable, value in nodes.last_state(self._written).items():
             variable.value = value
         digests = demand.digests | digests_of(self._written)
@@ -243,7 +244,7 @@ class Call:
     def _rebase(self, nodes: Nodes, point: _Point) -> None:
         """Give the variables their values at a point of the running epoch."""
         if point is not self._base:
-            _memory.collect(self.tracer.snapshot)
+            self.tracer.attempts.collect(self.tracer.snapshot)
             for variable, value in self._state_at(nodes, point).items():
                 variable.value = value
             self._base = point
@@ -282,11 +283,12 @@ class Call:
             raise
         if self.source.sharing and self.source.sharing.has_users_code and self._last.batches:
             self._audit()
+        self.tracer.keep_traces()
 
     def _audit(self, calls_plainly: bool = False) -> None:
         upcoming = self._pending[0].batches if self._pending else []
         try:
-            _audit.audit(self.tracer, _audit.latest_of_each_kind([*self._unaudited, *upcoming]), calls_plainly)
+            _audit.audit(self.tracer, _audit.oldest_of_each_kind(self.tracer, [*self._unaudited, *upcoming]), calls_plainly)
         except TranslationError as error:
             is_kept = self._nodes and self._nodes.has_state_after(self._audited.batches - self._first)
             self._last = self._audited if is_kept and self._audited.batches > self._base.batches else self._base

@@ -17,7 +17,7 @@ from dlnode.torch._cuda._stand_ins import standing_in
 from dlnode.torch._jobs import Jobs, OtherRulesError
 from dlnode.torch._runs._finished import uncaught_error
 from dlnode.torch._trace._code import users_line
-from dlnode.torch._trace._tracer import Experience
+from dlnode.torch._trace._experience import Experience
 
 OLDEST, NEWEST = "2.11", "2.16"  # the supported releases of PyTorch; CI tests both
 

@@ -13,7 +13,7 @@ import pytest
 import torch
 from dlnode.torch import Cluster, TranslationError
 from dlnode.torch._rules._composites import COMPOSITES
-from dlnode.torch._trace import _tracer
+from dlnode.torch._trace import _experience
 from loops import assert_same, batches, compare, seed, trainer
 from torch import nn, optim
 from torch.nn import functional
@@ -249,7 +249,7 @@ def test_a_change_that_no_watch_sees_is_undone(first_audit: int, kept: int, monk
     list(map(plain.step, batches(40)[:kept]))
     seed()
     own, large = trainer(), [1.0] * 20_000
-    experience = functools.partial(_tracer.Experience, next_audit=first_audit)
+    experience = functools.partial(_experience.Experience, next_audit=first_audit)
     monkeypatch.setattr("dlnode.torch._cluster.Experience", experience)
 
     def step(batch: Any) -> Any:

@@ -2,8 +2,11 @@
 
 Begin with _tracer, which finds or makes the trace for each batch. It has these parts:
 
+    _attempts                 chooses the cheapest manner of recording that gives the true trace
+    _kept, _experience        the traces that serve later calls; all else that a cluster remembers
     _recording                one call of the step, and the `Trace` that it gives
       _recorder                 follows each ATen operation; _tensors has their views and writes
+      _dry, _texts              skips the operations on large tensors; hides the texts of a batch
       _functions                replaces the functions that the recorder cannot follow; _recurrent those of RNNs
       _lists, _encoders         lists that hold scalar tensors; the padding of nn.TransformerEncoder
       _numbers                  stands for a Python number that changes from batch to batch

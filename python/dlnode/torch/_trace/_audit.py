@@ -9,46 +9,86 @@ from dlnode._graph._functions import Op
 from dlnode._graph._prune import all_ops
 from dlnode._refusals import TranslationError
 from dlnode.torch._trace import _plain
+from dlnode.torch._trace._attempts import few_samples_of
+from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import line_of
-from dlnode.torch._trace._recording import Recording
+from dlnode.torch._trace._dry import GivenUp
+from dlnode.torch._trace._recording import FULL, Manner, Origin, Recording
 from dlnode.torch._trace._steps import Trace
 from dlnode.torch._trace._tracer import Taken, Tracer
 
 _MOST_AUDITED = 4  # traces of different code, of which one audit takes the latest
+_AUDITING = "tracing the step again in Python, to make sure that nothing which it reads has changed"
 
 
-def latest_of_each_kind(batches: Iterable[Taken]) -> list[Taken]:
-    """Return a batch for each of the branches that the step has taken last."""
-    latest: dict[str, Taken] = {}
+def oldest_of_each_kind(tracer: Tracer, batches: Iterable[Taken]) -> list[Taken]:
+    """Return a batch for each of the branches that the step has taken last. It is the latest with the oldest trace.
+
+    A later trace may have been made after a change, and so would not show it.
+    """
+    chosen: dict[str, Taken] = {}
     for taken in batches:
-        latest.pop(taken.trace.structure, None)
-        latest[taken.trace.structure] = taken
-    return list(latest.values())[-_MOST_AUDITED:]
+        earlier = chosen.pop(taken.trace.structure, taken)
+        is_older = earlier.trace is not taken.trace and tracer.is_older(earlier.trace, taken.trace)
+        chosen[taken.trace.structure] = earlier if is_older else taken
+    return list(chosen.values())[-_MOST_AUDITED:]
 
 
 def audit(tracer: Tracer, batches: Iterable[Taken], calls_plainly: bool) -> None:
     """Raise TranslationError unless the step still does with some batches what their traces do."""
     for taken in batches:
-        earlier = dataclasses.replace(taken.trace)  # a copy has no cached digest
-        now = _retrace(tracer, taken, calls_plainly=calls_plainly)
+        earlier, origin = dataclasses.replace(taken.trace), tracer.origins[taken.trace]  # a copy has no cached digest
+        with tracer.experience.saying_if_long(_AUDITING), _calling(tracer, taken):
+            if origin.is_costly and _holds_cheaply(taken, origin, earlier.digest, calls_plainly):
+                continue
+            tracer.attempts.has_garbage = True
+            now = _retrace(taken.batch, origin, calls_plainly=calls_plainly)
         if earlier.digest != now.digest:
             where = _first_difference(earlier, now) or line_of("", [], tracer.subject.step)
             cause = "something that the step reads has changed during the call, in a place that dlnode cannot watch"
             raise TranslationError(f"{where}: {cause}. Let the batch bring that value, or change it between two calls")
 
 
-def _retrace(tracer: Tracer, taken: Taken, free: Collection[str] = (), calls_plainly: bool = False) -> Trace:
-    """Trace a batch again as its trace was made, perhaps with further numbers free."""
+def _holds_cheaply(taken: Taken, origin: Origin, digest: str, calls_plainly: bool) -> bool:
+    """Report whether a trace passes without the whole batch being computed. If not, a full recording decides."""
+    few = few_samples_of(taken.batch) if calls_plainly and origin.is_large else None
+    if calls_plainly and not few:
+        return False
+    try:
+        if few:
+            _retrace(few, origin, calls_plainly=True)
+        return _retrace(taken.batch, origin, Manner(is_dry=True)).digest == digest
+    except (GivenUp, Exception):
+        return False
+
+
+def _retrace(batch: Batch, origin: Origin, manner: Manner = FULL, calls_plainly: bool = False) -> Trace:
+    """Trace a batch again as its trace was made."""
+    with Recording(origin.subject, batch, origin.outcomes, manner).trying() as recording:
+        trace = recording.trace(origin.unknown)
+        recording.optimizers.gradients.clear()
+        if calls_plainly and recording.is_repeatable:
+            _plain.compare(recording)
+    return trace
+
+
+def _with_free(tracer: Tracer, taken: Taken, free: Collection[str]) -> Trace:
+    """Trace a batch again with further numbers free."""
     origin = tracer.origins[taken.trace]
-    subject = dataclasses.replace(origin.subject, free=origin.subject.free.union(free))
+    origin = origin._replace(subject=dataclasses.replace(origin.subject, free=origin.subject.free.union(free)))
+    with _calling(tracer, taken):
+        if origin.is_costly:
+            with contextlib.suppress(GivenUp, Exception):  # a full recording raises any true error
+                return _retrace(taken.batch, origin, Manner(is_dry=True))
+        tracer.attempts.has_garbage = True
+        return _retrace(taken.batch, origin)
+
+
+@contextlib.contextmanager
+def _calling(tracer: Tracer, taken: Taken) -> Iterator[None]:
     with tracer.unguarded(), _before(tracer, taken):
         with tracer.calling(taken.batch, taken.trace.before, taken.start.counters):
-            with Recording(subject, taken.batch, origin.outcomes).trying() as recording:
-                trace = recording.trace(origin.unknown)
-                recording.optimizers.gradients.clear()
-                if calls_plainly and recording.is_repeatable:
-                    _plain.compare(recording)
-    return trace
+            yield
 
 
 @contextlib.contextmanager
@@ -81,7 +121,7 @@ def _described(op: Op) -> tuple[Any, ...]:
 def set_free(tracer: Tracer, paths: Collection[str], batches: list[Taken]) -> bool:
     """Let the loop's body change some numbers from now on, unless the traces of some batches use one of them."""
     examples = {taken.trace.structure: taken for taken in batches}
-    traces = {structure: _retrace(tracer, taken, paths) for structure, taken in examples.items()}
+    traces = {structure: _with_free(tracer, taken, paths) for structure, taken in examples.items()}
     free = set(paths).union(*(trace.copies for trace in traces.values()))
     if any(trace.used_paths & free for trace in traces.values()):
         return False

@@ -22,7 +22,7 @@ _from_numpy = torch.from_numpy  # as it is outside of a trace
 
 
 class Batch:
-    """Its tensors, arrays and numbers are inputs of the step. Its booleans and single texts select a trace.
+    """Its tensors, arrays and numbers are inputs of the step. Its booleans select a trace, and so may its texts.
 
     It has copies of the tensors on the CPU, since a source may reuse them. Each has its samples first in memory.
     """
@@ -33,6 +33,7 @@ class Batch:
         self.leaves: list[Any] = []  # the tensor or the array that `nest` has for each of those
         self.cards: list[torch.device | None] = []  # from which they have come
         self.numbers: list[float] = []
+        self.texts: list[str] = []  # the single ones
         self.keys: dict[Any, list[int]] = {}  # of its random numbers, unless the seed of the call gives them
         self.trainable: list[int] = []  # the indices of the tensors whose gradients would reach a parameter
         self._storages: list[int] = []  # the address of the memory from which each has come
@@ -58,6 +59,9 @@ class Batch:
         if is_plain(leaf):
             self.numbers.append(leaf)
             form.append(type(leaf))
+        elif type(leaf) is str:
+            self.texts.append(leaf)
+            form.append(str)
         else:
             form.append(repr(leaf) if selects_trace(leaf) else type(leaf))
         return leaf
@@ -101,6 +105,21 @@ class Batch:
         extended, further = copy.copy(self), range(len(self.leaves), max(arrays) + 1)
         extended.tensors = self.tensors[: len(self.leaves)] + [tensor_of(arrays.get(i, np.empty(0))) for i in further]
         return extended
+
+    def first(self, count: int, samples: int) -> Batch:
+        """Return a batch in which each tensor with so many samples has only the first ones."""
+
+        def cut(leaf: Any) -> Any:
+            axis = self.axis if leaf.ndim > self.axis else 0
+            if not leaf.ndim or leaf.shape[axis] != samples:
+                return leaf
+            part = leaf[(slice(None),) * axis + (slice(count),)]
+            return part if isinstance(part, np.ndarray) else part.detach().requires_grad_(leaf.requires_grad)
+
+        parts = {id(leaf): cut(leaf) for leaf in self.leaves}
+        batch = Batch(map_leaves(lambda leaf: parts.get(id(leaf), leaf), self.nest), self.axis)
+        batch.cards, batch.has_halves, batch.trainable = self.cards, self.has_halves, self.trainable
+        return batch
 
     def as_given(self) -> Any:
         """Return a copy of the nest that a step may change."""

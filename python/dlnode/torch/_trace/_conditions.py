@@ -12,6 +12,8 @@ import numpy as np
 import torch
 
 from dlnode._patching import intercepted
+from dlnode.torch import _private
+from dlnode.torch._trace._dry import GivenUp
 from dlnode.torch._trace._recorder import Recorder
 
 Outcomes = Mapping[str, bool]  # by the names of their conditions, in the order in which the step tests them
@@ -34,12 +36,20 @@ class Conditions:
 
     def _decide(self, original: Callable[[torch.Tensor], bool], tensor: torch.Tensor) -> bool:
         reads, index = self.recorder.reads, len(self.recorder.reads)
-        outcome = original(tensor if tensor.dtype == torch.bool else tensor != 0)
+        condition, skipping = tensor if tensor.dtype == torch.bool else tensor != 0, self.recorder.skipping
+        with _private.without_function_modes():
+            guess = skipping.as_false(condition) if skipping and skipping.is_blank(condition) else None
+        with guess or contextlib.nullcontext():
+            outcome = original(condition)
+        if guess and (len(reads) == index or index in self.names):
+            raise GivenUp
         if len(reads) == index or index in self.names:
             return self.outcomes[self.names[index]] if index in self.names else outcome
         place = str(reads[index].place)
         self._counts[place] += 1
         name = self.names[index] = place if self._counts[place] == 1 else f"{place}, test {self._counts[place]}"
+        if guess and name not in self.wanted:
+            raise GivenUp
         self.outcomes[name] = self.wanted.get(name, outcome)
         if self.outcomes[name] != outcome:
             self.is_overridden = True

@@ -63,7 +63,7 @@ def mapped(function: Callable[[Any], Any], nest: Any) -> Any:
     return function(nest)
 
 
-def _leaves(nest: Any) -> list[Any]:
+def leaves_of(nest: Any) -> list[Any]:
     leaves: list[Any] = []
     mapped(leaves.append, nest)
     return leaves
@@ -71,7 +71,7 @@ def _leaves(nest: Any) -> list[Any]:
 
 def formulas_of(*arguments: Any) -> Formulas | None:
     """Return those of the trace if Python has the values of all tensors among some arguments, and there is one."""
-    tensors = [leaf for leaf in _leaves(arguments) if isinstance(leaf, torch.Tensor)]
+    tensors = [leaf for leaf in leaves_of(arguments) if isinstance(leaf, torch.Tensor)]
     found = [tensor.formulas if is_stand_in(tensor) else None for tensor in tensors]
     return found[0] if found and all(found) else None
 
@@ -118,7 +118,7 @@ class Formula(NamedTuple):
 
     @property
     def operands(self) -> list[Value]:
-        return [leaf for leaf in _leaves((self.args, self.options)) if isinstance(leaf, Value)]
+        return [leaf for leaf in leaves_of((self.args, self.options)) if isinstance(leaf, Value)]
 
     def call(self, plain: Plain) -> Any:
         args, options = mapped(lambda x: plain[x] if isinstance(x, Value) else x, (self.args, self.options))

@@ -31,7 +31,7 @@ from dlnode.torch._trace._tensors import Key, key_of
 
 Scheduler = torch.optim.lr_scheduler.LRScheduler
 
-_MOST_ITEMS = 10_000  # of a container; a larger one is data, and only its length counts
+MOST_ITEMS = 10_000  # of a container; a larger one is data, and only its length counts
 _MOST_OBJECTS = 200_000
 _LARGE_ARRAY = 1 << 24  # bytes up to which an array of NumPy is compared before and after a trace
 _SMALL_ARRAY = 1 << 14  # bytes up to which it is compared for each batch
@@ -354,11 +354,11 @@ class Snapshot:
 
     def _enter_container(self, path: str, container: Any) -> None:
         members: Iterable[tuple[str, Any, None]] = ()
-        if isinstance(container, dict) and len(container) <= _MOST_ITEMS:
+        if isinstance(container, dict) and len(container) <= MOST_ITEMS:
             members = [(f"{path}[{self._key_text(key, i)}]", key, None) for i, key in enumerate(container)]
         elif isinstance(container, set):
             self._enter_contents(path, container)
-        elif len(container) <= _MOST_ITEMS:
+        elif len(container) <= MOST_ITEMS:
             members = [(f"{path}[{index}]", index, None) for index in range(len(container))]
         self._hold(container, path, container, members, is_whole=True)
         if getattr(container, "__dict__", None) and not is_of_library(type(container)):
@@ -447,7 +447,7 @@ def restore_all(holders: Iterable[Holder], names: Collection[str] | None) -> Non
     with _private.ignoring_subclasses():
         for holder in holders:
             container, places = holder.container, holder.places
-            if isinstance(container, (tuple, set)) or holder.length > _MOST_ITEMS:
+            if isinstance(container, (tuple, set)) or holder.length > MOST_ITEMS:
                 continue
             if isinstance(container, _SEQUENCES) and len(container) != holder.length:
                 container.clear()

@@ -16,12 +16,13 @@ from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._rules import _complex, _indices, _layers, _matrices, _noise, _remedies, _views
 from dlnode.torch._rules._complex import Pair
-from dlnode.torch._rules._table import COMPLEX, NOISE, RANDOM, RULES, unsupported
+from dlnode.torch._rules._table import BATCH, COMPLEX, NOISE, POOLED, RANDOM, RULES, unsupported
 from dlnode.torch._rules._views import VIEWS, View
 from dlnode.torch._trace._code import Place, users_line
+from dlnode.torch._trace._dry import GivenUp, Skipping
 from dlnode.torch._trace._generators import Generators, Stream
 from dlnode.torch._trace._observer import unobserved
-from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, HALVES, Tensors, dtype_of, tensors_in
+from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, HALVES, NEEDS_VALUE, Tensors, dtype_of, tensors_in
 
 # No rule gets these.
 _OPTIONS = {"dtype", "layout", "device", "pin_memory", "memory_format", "non_blocking", "generator"}
@@ -88,6 +89,10 @@ class Recorder(Tensors, _private.DispatchMode):
         self.fixed_seeds = seeds  # whose numbers are the same in each step
         self._stream = Stream(self.key)  # of all others
 
+        self.skipping: Skipping | None = None  # in a dry recording
+        self.bytes = 0  # of all activations that the step has computed
+        self.most_bytes = math.inf  # beyond which the recording is given up
+
         self._decomposing: list[Any] = []
         self._replaced: dict[str, Any] = {}  # rules that precede the usual ones
         self._is_paused = False
@@ -114,6 +119,29 @@ class Recorder(Tensors, _private.DispatchMode):
     def overwrite(self, tensor: Tensor, array: Array) -> None:
         """Give a tensor and its views another value."""
         self._node(tensor).write(array)
+
+    # The values that Python gets
+
+    def is_constant(self, tensor: Tensor) -> bool:
+        """The caller will use the values of a constant."""
+        is_constant = super().is_constant(tensor)
+        if is_constant and self.skipping:
+            self.skipping.require_values(tensor)
+        return is_constant
+
+    def read(self, tensor: Tensor, obstacle: str = NEEDS_VALUE) -> None:
+        with self._with_values_of(tensor):
+            super().read(tensor, obstacle)
+
+    def _constant(self, tensor: Tensor) -> Array:
+        with self._with_values_of(tensor):
+            return super()._constant(tensor)
+
+    def _with_values_of(self, tensor: Tensor) -> contextlib.AbstractContextManager[None]:
+        if not self.skipping:
+            return contextlib.nullcontext()
+        self.skipping.require_values(tensor)
+        return _private.without_modes()
 
     # Operations
 
@@ -213,8 +241,12 @@ class Recorder(Tensors, _private.DispatchMode):
         array = array if tensor.is_complex() else _narrowed(array, tensor)
         if _private.signature(op).is_in_place:
             self._node(tensor).write(array)
-        else:
-            self.define(tensor, array)
+            return
+        self.define(tensor, array)
+        if self.graph.sources[array.value] & (BATCH | POOLED) == BATCH:
+            self.bytes += tensor.nbytes
+            if self.bytes > self.most_bytes:
+                raise GivenUp
 
     def _view(self, op: Any, rule: Callable[..., list[View]], args: Any) -> Any:
         parent, shape, dtype = self._node(args[0]), tuple(args[0].shape), args[0].dtype

@@ -3,12 +3,13 @@
 import contextlib
 import functools
 import linecache
+import math
 import pickle
 import random
 import types
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
@@ -29,6 +30,7 @@ from dlnode.torch._trace._arrays import NumPyArray
 from dlnode.torch._trace._batches import Batch, Opaque, clone_of, selects_trace, tensor_of
 from dlnode.torch._trace._code import Place, line_of
 from dlnode.torch._trace._conditions import FAILED_GUARD, Conditions, Outcomes
+from dlnode.torch._trace._dry import Skipping
 from dlnode.torch._trace._formulas import Formulas, StandIn
 from dlnode.torch._trace._generators import Generators
 from dlnode.torch._trace._numbers import Number, is_plain
@@ -40,6 +42,7 @@ from dlnode.torch._trace._results import Result
 from dlnode.torch._trace._selections import Selection
 from dlnode.torch._trace._steps import Guard, Phase, Trace, Variable
 from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, Key, Read, key_of
+from dlnode.torch._trace._texts import Texts
 from dlnode.torch._trace._variables import Variables
 
 _LARGE = 4096  # elements of an activation that a step leaves behind, from which the nodes keep it only if it is read
@@ -63,18 +66,43 @@ class Subject:
         return Snapshot(roots, self.free)
 
 
+class Manner(NamedTuple):
+    """How a step is recorded. A recording that cannot go on in its manner raises GivenUp."""
+
+    is_dry: bool = False  # whether it computes no large tensors
+    hidden: frozenset[int] = frozenset()  # the indices of the batch's texts that the step must not read
+    most_bytes: int | None = None  # of activations
+
+
+FULL = Manner()
+
+
+class Origin(NamedTuple):
+    """All beside the batch and the position that has shaped a trace."""
+
+    number: int  # of the traces that its call has made before it
+    subject: Subject
+    unknown: frozenset[Variable]  # whose values only the nodes have
+    outcomes: Outcomes  # of all conditions, also those that Python can test
+    texts: Mapping[int, str]  # those of the batch that the step may have read, by their indices
+    is_costly: bool  # whether a dry recording is worth a try
+    is_large: bool  # whether a full one should have only a few samples
+
+
 class Recording:
     """After `run`, the user's objects are as the step has left them, until `undo` puts them back.
 
     The conditions that `outcomes` names have those, whatever their tensors hold.
     """
 
-    def __init__(self, subject: Subject, batch: Batch, outcomes: Outcomes | None = None) -> None:
+    def __init__(self, subject: Subject, batch: Batch, outcomes: Outcomes | None = None, manner: Manner = FULL) -> None:
         self.subject, self.batch, self.variables = subject, batch, subject.variables
         self.before = subject.snapshot()
         self.variables.learn_kernels(self.before)
         self.recorder = Recorder(self.variables.stored_order)
-        self.recorder.copy_of = self._copy_of
+        self.recorder.copy_of, self.recorder.most_bytes = self._copy_of, manner.most_bytes or math.inf
+        self.recorder.skipping = Skipping() if manner.is_dry else None
+        self.manner, self.texts = manner, Texts(manner.hidden)
         self.graph = self.recorder.graph
         self.generators = Generators(self.graph, self.recorder.key, self.before.all(torch.Generator))
         self.recorder.generators, self.observer = self.generators, Observer(self.generators.see)
@@ -102,6 +130,11 @@ class Recording:
         return self.recorder.has_halves or self.batch.has_halves
 
     @property
+    def bytes(self) -> int:
+        """Those of the variables that the step has used, and of its activations."""
+        return self.recorder.bytes + sum(start.nbytes for start in self.starts.values())
+
+    @property
     def is_repeatable(self) -> bool:
         """Whether a plain call after `undo` should do the same."""
         return not (self.obstacle or self.conditions.is_overridden or self._has_lazy_parameters)
@@ -118,7 +151,7 @@ class Recording:
             for key, outside in self.recorder.outside.items():
                 if key_of(outside.tensor) != key:
                     outside.tensor.data = outside.alias
-                if not torch.equal(outside.alias, outside.before):
+                if outside.before is not outside.alias and not torch.equal(outside.alias, outside.before):
                     outside.alias.copy_(outside.before)
 
     @contextlib.contextmanager
@@ -137,6 +170,18 @@ class Recording:
             tensors.clear()
         self.returned = None
 
+    def fill_blanks(self, trace: Trace) -> None:
+        """Give the tensors that a dry recording leaves some values, since a later recording may compute with them."""
+        skipping = self.recorder.skipping
+        with _private.ignoring_subclasses(), torch.inference_mode():
+            for variable in trace.writes if skipping else ():
+                if (tensor := variable.tensor_in(trace.after)) is None or not skipping.is_uninitialized(tensor):
+                    continue
+                if variable.value is None or 0 in tensor.stride():
+                    tensor.untyped_storage().fill_(0)
+                else:
+                    tensor.data.copy_(variable.value)
+
     def run(self) -> None:
         parameters = [x for x in self.before.tensors.values() if x.requires_grad and x.is_leaf]
         parameters = [x for x in parameters if not torch.nn.parameter.is_lazy(x)]
@@ -145,6 +190,8 @@ class Recording:
         functions = _functions.Functions(self.recorder, self._momentum)
         self._begin_phase()
         with contextlib.ExitStack() as stack:
+            if self.recorder.skipping:
+                stack.enter_context(self.recorder.skipping)
             stack.enter_context(self.optimizers.watching(parameters))
             stack.enter_context(_scalers.traceable(self.before.all(torch.optim.Optimizer), bool(self.subject.pooling)))
             stack.enter_context(self._schedulers())
@@ -157,6 +204,8 @@ class Recording:
                 stack.enter_context(self.subject.cards.redirecting(x for (x, _, _), card in cards if not card))
             with self.generators.following(), self.observer.observing():
                 self.returned = self.subject.step(argument)
+        del argument
+        self.texts.require_unread()
         self._end_phase()
         self.after = self._after()
         self._require_own_batch()
@@ -205,6 +254,9 @@ class Recording:
     # The inputs
 
     def _copy_of(self, tensor: torch.Tensor) -> torch.Tensor:
+        if skipping := self.recorder.skipping:
+            with _private.without_modes():
+                return tensor if skipping.is_untouched(tensor) else tensor.clone()
         if self._has_large_state and _memory.is_large(tensor):
             _memory.trim()
         return self.variables.copy_of(tensor, self.before)
@@ -225,6 +277,8 @@ class Recording:
             return given[id(leaf)]
         if is_plain(leaf):
             return self._number(leaf, self._numbers)
+        if type(leaf) is str:
+            return self.texts.next(leaf)
         return leaf if selects_trace(leaf) else Opaque(leaf)
 
     def _number(self, plain: Any, inputs: list[Value]) -> StandIn:
@@ -388,7 +442,7 @@ class Recording:
             violations=self.graph.violations,
             outcomes=self._outcomes,
             samples=self.batch.samples(list(used_tensors)),
-            returned=map_leaves(_detached, self.returned),
+            returned=map_leaves(self._detached, self.returned),
             results=results,
             phases=self.phases,
             copies=copies,
@@ -424,6 +478,8 @@ class Recording:
         for key, outside in self.recorder.outside.items():
             like = outside.tensor if outside.tensor.shape == outside.alias.shape else outside.alias
             variable = self.variables.at(self._paths[key], like, self.before, outside.before)
+            if variable.value is outside.alias:  # a dry recording has made no copy
+                variable.value = outside.alias.clone()
             reads[variable], self.starts[variable] = outside.input, outside.before
         return reads
 
@@ -442,6 +498,14 @@ class Recording:
         self.returned = map_leaves(self._known_result, self.returned)
         map_leaves(add, self.returned)
         return results
+
+    def _detached(self, leaf: Any) -> Any:
+        """A trace needs the values of a constant result, and only the type and the shape of any other."""
+        if not isinstance(leaf, torch.Tensor):
+            return leaf
+        if leaf.numel() > 1 and not self.recorder.is_constant(leaf):
+            return torch.zeros((), dtype=leaf.dtype, device="cpu").expand(leaf.shape)
+        return leaf.detach().clone()
 
     def _known_result(self, leaf: Any) -> Any:
         if isinstance(leaf, Opaque):
@@ -514,10 +578,6 @@ def _plain(x: Any) -> Any:
     if isinstance(x, tuple):
         return tuple(map(_plain, x))
     return x.item() if isinstance(x, torch.Tensor) else x
-
-
-def _detached(leaf: Any) -> Any:
-    return leaf.detach().clone() if isinstance(leaf, torch.Tensor) else leaf
 
 
 def _global_generators() -> dict[str, Any]:

@@ -11,11 +11,9 @@ Python computes the next values of such numbers, and of counters in tensors, by 
 import collections
 import contextlib
 import time
-import warnings
 import weakref
 from collections.abc import Callable, Collection, Iterator
-from dataclasses import dataclass, field, replace
-from pathlib import Path
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -23,22 +21,21 @@ import torch
 
 from dlnode._graph import _scalars
 from dlnode._graph._functions import Value
-from dlnode._messages import say
 from dlnode._patching import without_collections
-from dlnode._refusals import DifferenceWarning, TranslationError, require
+from dlnode._refusals import TranslationError, require
 from dlnode._run._pooling import Pooling
 from dlnode.torch import _private
 from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
-from dlnode.torch._trace import _memory, _plain
+from dlnode.torch._trace import _kept
+from dlnode.torch._trace._attempts import Attempts
 from dlnode.torch._trace._batches import Batch
-from dlnode.torch._trace._check import Check
-from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._conditions import Outcomes, contradicts
+from dlnode.torch._trace._experience import Experience
 from dlnode.torch._trace._formulas import Plain
 from dlnode.torch._trace._pooled_steps import POOLED_BATCHES
 from dlnode.torch._trace._reach import Snapshot, numbers_in
-from dlnode.torch._trace._recording import Recording, Subject
+from dlnode.torch._trace._recording import Origin, Recording, Subject
 from dlnode.torch._trace._schedulers import schedulers_of
 from dlnode.torch._trace._steps import Phase, Trace, Variable
 from dlnode.torch._trace._variables import Variables
@@ -46,37 +43,6 @@ from dlnode.torch._trace._watch import Moment, Watch, watch_of
 
 _MOST_MISSES = 12  # batches of known forms in a row that each need a trace
 _MOST_TRACES = 256  # that are kept
-_PLAIN_CALLS = 2  # with which the traces of one program are compared, apart from audits
-_FIRST_AUDIT = 256  # results of a cluster; the interval then doubles
-
-
-@dataclass
-class Experience:
-    """What a cluster knows from its earlier traces. It saves traces and checks, and changes no program."""
-
-    directory: Callable[[], Path]  # for the files of a check
-    digests: set[str] = field(default_factory=set)
-    trusted: set[str] = field(default_factory=set)  # the structures of those that two calls of a step have given
-    steady: set[str] = field(default_factory=set)  # the digests of those that have followed themselves
-    obstacles: set[str] = field(default_factory=set)  # that one call has had, which may have imported a module
-    checked: set[str] = field(default_factory=set)  # the origins of operations
-    plain: collections.Counter[str] = field(default_factory=collections.Counter)  # the plain calls for each digest
-    results: int = 0  # that all loops have got
-    next_audit: int = _FIRST_AUDIT  # the number of those after which the step is traced again
-    written_batches: weakref.WeakKeyDictionary[Any, set[Any]] = field(default_factory=weakref.WeakKeyDictionary)
-    warned: set[str] = field(default_factory=set)
-    has_advised: bool = False  # on the speed of the source
-
-    def say_once(self, text: str) -> None:
-        if text not in self.warned:
-            self.warned.add(text)
-            say(text)
-
-    def warn_once(self, text: str) -> None:
-        if text not in self.warned:
-            self.warned.add(text)
-            warnings.warn_explicit(text, DifferenceWarning, *users_line())
-
 
 _Inputs = tuple[Batch, list[float]]  # a batch with the arrays of its formulas, and the numbers of a trace
 
@@ -86,14 +52,6 @@ class Position(NamedTuple):
 
     moment: Moment
     counters: dict[Variable, Any]
-
-
-class Origin(NamedTuple):
-    """All beside the batch and the position that has shaped a trace."""
-
-    subject: Subject
-    unknown: frozenset[Variable]  # whose values only the nodes have
-    outcomes: Outcomes  # of all conditions, also those that Python can test
 
 
 @dataclass
@@ -131,6 +89,7 @@ class Tracer:
     ) -> None:
         self.subject = Subject(step, pooling, Variables(), cards)
         self.experience, self.unguarded = experience, unguarded
+        self.attempts = Attempts(self.subject, experience)
         self.subject.variables.is_pooled = bool(pooling)
         self.of_batches: set[Variable] = set()  # those that a trace has given values of its batch or of its noise
         self.variables = self.subject.variables
@@ -150,6 +109,8 @@ class Tracer:
         self._widenings: list[Moment] = []  # before each trace that has read places which no earlier one has
         self._wanted: Outcomes = {}  # for the batch that is being taken
         self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by form
+        self._witnesses: list[tuple[Trace, _kept.Family, set[Any]]] = []  # each with the forms that it has given
+        self._recorded_texts: set[tuple[Any, ...]] = set()  # each with the form of its batch
         self._placeholders: dict[Variable, Any] = {}
         self._misses, self._cause = 0, ""
         self._latest: tuple[Any, Trace] | None = None  # the form and the trace of the last batch
@@ -183,6 +144,10 @@ class Tracer:
     def moment(self) -> Moment:
         return Moment(self.watch, self.schedulers, len(self._widenings))
 
+    def is_older(self, trace: Trace, other: Trace) -> bool:
+        """Report whether one trace was made before another. That of an earlier call is as old as its witness."""
+        return self.origins[trace].number < self.origins[other].number
+
     def position(self) -> Position:
         return Position(self.moment(), self.counters)
 
@@ -215,6 +180,7 @@ class Tracer:
 
     def _forget_traces(self) -> None:
         self._cached = collections.defaultdict(list, {form: [] for form in self._cached})
+        self._witnesses.clear()
 
     def changes(self, watch: Watch) -> tuple[Snapshot, list[str], list[str]]:
         """Return the present state, the paths at which it differs from an earlier one, and those of new tensors."""
@@ -273,13 +239,40 @@ class Tracer:
 
     def _find(self, batch: Batch) -> tuple[Trace, _Inputs] | None:
         self._extend_steady_trace(batch)
+        self._adopt(batch.form)
         signature = self.watch.signature
         for trace, before in self._cached.get(batch.form, ()):
             is_suitable = self.watch_of(before).signature == signature and not contradicts(trace.outcomes, self._wanted)
-            if is_suitable and (inputs := self._replay(trace, batch)):
+            if is_suitable and self._suits_texts(trace, batch) and (inputs := self._replay(trace, batch)):
                 self._misses = 0
                 return trace, inputs
         return None
+
+    def _suits_texts(self, trace: Trace, batch: Batch) -> bool:
+        texts = self.origins[trace].texts
+        return all(batch.texts[i] == text for i, text in texts.items()) and self._known_texts(batch) <= texts.keys()
+
+    def _known_texts(self, batch: Batch) -> set[int]:
+        """Return the indices of those that the step has too. It could compare them by `is`, which nothing notices."""
+        return {index for index, text in enumerate(batch.texts) if text in self.names or text in self.watch.texts}
+
+    def _adopt(self, form: Any) -> None:
+        """Take the traces for a form from the families that are known to hold."""
+        for witness, family, forms in self._witnesses:
+            if form in family.members and form not in forms:
+                forms.add(form)
+                self.forms.add(form)
+                for trace, origin in family.traces_for(form, witness, self.origins[witness]):
+                    self.origins[trace] = origin
+                    self._cached[form].append((trace, trace.before))
+
+    def keep_traces(self) -> None:
+        """Offer them to later calls. An audit must have shown that they still hold, or else no code has run."""
+        if len(self.forms) == 1 and not self._witnesses:
+            return
+        traces = [(form, x, self.origins[x]) for form, pairs in self._cached.items() for x, _ in pairs]
+        witnesses = ((witness, family) for witness, family, _ in self._witnesses)
+        _kept.keep(self.experience.families, traces, witnesses, self.names, self.subject.lifted)
 
     def _extend_steady_trace(self, batch: Batch) -> None:
         """The first batch of a call finds no gradients. Its trace holds for the next too, if it has in other calls."""
@@ -361,7 +354,9 @@ class Tracer:
     # New traces
 
     def _record(self, batch: Batch) -> tuple[Trace, _Inputs]:
-        self._misses = self._misses + 1 if batch.form in self._cached else 0
+        texts = batch.form, *batch.texts
+        self._misses = self._misses + 1 if batch.form in self._cached and texts in self._recorded_texts else 0
+        self._recorded_texts.add(texts)
         require(self._misses <= _MOST_MISSES, self._cause)
         watched = len(self.watch.places)
         with self.unguarded():
@@ -379,7 +374,7 @@ class Tracer:
     def calling(self, batch: Batch, snapshot: Snapshot, counters: dict[Variable, Any]) -> Iterator[None]:
         """Surround calls of the step. Python must have the state of a snapshot, and its tensors must be unguarded."""
         began, cards = time.monotonic(), self.subject.cards
-        _memory.collect(snapshot)
+        self.attempts.collect(snapshot)
         self.variables.prepare(snapshot, counters)
         with without_collections(), contextlib.ExitStack() as stack:
             if cards:
@@ -390,20 +385,15 @@ class Tracer:
 
     def _new_trace(self, batch: Batch) -> tuple[Recording, Trace]:
         """Call the step, and leave Python as it was before."""
-        recording, unknown = Recording(self.subject, batch, self._wanted), self._unknown(self.counters)
+        unknown, shown = self._unknown(self.counters), self._known_texts(batch)
+        recording, trace, origin = self.attempts.record(batch, self._wanted, unknown, self.snapshot, shown)
         try:
-            recording.run()
-            while recording.find_stand_ins():
-                recording.undo()
-                recording.close()
-                recording = Recording(self.subject, batch, self._wanted)
-                recording.run()
-            trace = recording.trace(unknown)
-            subject = replace(self.subject, free=set(self.subject.free))
-            self.origins[trace] = Origin(subject, unknown, recording.conditions.outcomes)
+            self.origins[trace] = origin
             self._admit(recording, trace)
-            self._check(recording, trace)
+            if not recording.manner.is_dry:
+                self.attempts.check(recording, trace)
             self._share_placeholders(trace)
+            recording.fill_blanks(trace)
             if self.subject.cards:
                 self.subject.cards.adopt(trace.before, trace.after, self.variables.unnamed)
         except BaseException:
@@ -415,20 +405,6 @@ class Tracer:
 
     def _unknown(self, counters: Collection[Variable]) -> frozenset[Variable]:
         return frozenset(self.variables.written.difference(counters))
-
-    def _check(self, recording: Recording, trace: Trace) -> None:
-        """Compare the program with the recording, and that with a plain call."""
-        experience, origins = self.experience, trace.step(frozenset()).origins
-        needs_plain_call = experience.plain[trace.digest] < _PLAIN_CALLS and recording.is_repeatable
-        plain = _plain.PlainCall(recording) if needs_plain_call and not self.subject.pooling else None
-        if not origins <= experience.checked and not recording.conditions.is_overridden:
-            Check(recording, trace).run_check(experience.directory())
-            experience.checked |= origins
-        recording.optimizers.gradients.clear()  # the plain call needs their memory
-        _memory.collect(recording.after)
-        if needs_plain_call:
-            _plain.compare(recording, plain)
-            experience.plain[trace.digest] += 1
 
     def _share_placeholders(self, trace: Trace) -> None:
         """Let the traces for all shapes leave the same gradients and activations, so that each keeps little memory."""
@@ -493,6 +469,9 @@ class Tracer:
             cached = []
         elif trace.structure in experience.trusted and not recording.obstacle and not self._unforeseen:
             cached.append((trace, trace.before))
+            families = (family for family in experience.families if family.has_witness(trace, form, lifted))
+            known = [family for _, family, _ in self._witnesses]
+            self._witnesses += ((trace, family, {form}) for family in families if family not in known)
         self._cached[form] = cached[-_MOST_TRACES:]
         if len(self._cached) > _MOST_TRACES:
             del self._cached[next(iter(self._cached))]

@@ -1,6 +1,7 @@
 """Tells quickly whether the Python state that a step reads has changed, and returns to an earlier moment of it."""
 
 import enum
+import functools
 import hashlib
 import operator
 import types
@@ -13,6 +14,7 @@ import torch
 from dlnode.torch import _private
 from dlnode.torch._trace._reach import (
     ABSENT,
+    MOST_ITEMS,
     Contents,
     Place,
     Snapshot,
@@ -98,6 +100,25 @@ class Watch:
         snapshot = self.snapshot
         large = (p for p in self.places if isinstance(p.value, np.ndarray) and not is_small(p.value))
         return [p.path for p in large if checksum(p.value) != snapshot.progress.get(snapshot.path_of(p.value))]
+
+    @functools.cached_property
+    def texts(self) -> set[str]:
+        """Those that its places hold."""
+        values = (place.value if type(place.value) is tuple else [place.value] for place in self.places)
+        return {x for each in values for x in each if type(x) is str}
+
+    @functools.cached_property
+    def checksums(self) -> list[Any]:
+        """Those of its arrays of NumPy at the time of the snapshot, with None for one that is too large."""
+        snapshot = self.snapshot
+        return [snapshot.progress.get(snapshot.path_of(p.value)) for p in self.places if isinstance(p.value, np.ndarray)]
+
+    @functools.cached_property
+    def is_complete(self) -> bool:
+        """Whether its signature and its checksums describe all of its containers and arrays."""
+        sets = (holder.container for holder in self._whole if isinstance(holder.container, set))
+        has_items = all(holder.length <= MOST_ITEMS for holder in self._whole) and all(map(is_small, sets))
+        return has_items and None not in self.checksums
 
     def assignments(self) -> list[Change]:
         """Return all that `is_current` would notice."""

@@ -1,0 +1,248 @@
+"""What a call saves itself changes no result: traces of earlier calls, dry recordings, and patterns of optimizers."""
+
+import gc
+import queue
+import sys
+from collections.abc import Iterator
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+import torch
+from dlnode.torch import Cluster, TranslationError
+from dlnode.torch._trace import _attempts, _dry, _experience, _uniform_steps
+from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._recording import Recording, Subject
+from dlnode.torch._trace._variables import Variables
+from loops import Trainer, batches, compare, seed, trainer
+from torch import nn, optim
+
+HIDDEN = 20_000  # items of a list, which no watch follows
+
+
+@pytest.fixture
+def recordings(monkeypatch: Any) -> list[tuple[bool, tuple[int, ...]]]:
+    """For each one that has run to its end: whether it was dry, and the shape of its first tensor."""
+    seen, run = [], Recording.run
+
+    def noting(recording: Recording) -> None:
+        run(recording)
+        seen.append((recording.manner.is_dry, tuple(recording.batch.tensors[0].shape)))
+
+    monkeypatch.setattr(Recording, "run", noting)
+    return seen
+
+
+@pytest.fixture
+def costly(monkeypatch: Any) -> None:
+    """Let the small steps of these tests count as costly ones."""
+    monkeypatch.setattr(_dry, "LARGE_BYTES", 32)
+    monkeypatch.setattr(_attempts, "_COSTLY_BYTES", 0)
+
+
+def of_lengths(*lengths: int, size: int = 4) -> list[torch.Tensor]:
+    return [torch.randn(size, length, 6, generator=torch.Generator().manual_seed(length)) for length in lengths]
+
+
+def regression(factor: Any = lambda: 1.0, dropout: float = 0.0) -> tuple[Trainer, Any]:
+    model = nn.Sequential(nn.Linear(6, 9), nn.Dropout(dropout), nn.Tanh())
+    own = Trainer(model, optim.SGD(model.parameters(), 0.1))
+
+    def step(x: torch.Tensor) -> torch.Tensor:
+        loss = (model(x) - factor()).square().mean()
+        loss.backward()
+        own.optimizer.step()
+        own.optimizer.zero_grad()
+        return loss
+
+    return own, step
+
+
+def test_a_later_call_traces_one_of_its_known_shapes(recordings: Any) -> None:
+    def program(cluster: Any) -> Any:
+        own, step = regression()
+        scheduler = optim.lr_scheduler.ExponentialLR(own.optimizer, 0.9)
+        seen = []
+        for lengths in (2, 2, 3, 4, 5), (4, 2, 6, 5), (6, 3, 2):
+            recordings.clear()
+            seen += cluster.train(lambda x: (step(x), scheduler.step()), of_lengths(*lengths))
+            traced.append([shape[1] for _, shape in recordings])
+        return seen, own.state, scheduler.last_epoch
+
+    traced: list[list[int]] = []
+    compare(program)
+    assert traced[-2:] == [[4, 6], [6]]
+
+
+@pytest.mark.parametrize("place", ["unreachable", "for one length"])
+def test_a_change_between_two_calls_ends_the_use_of_their_traces(place: str, monkeypatch: Any) -> None:
+    monkeypatch.setattr(sys, "dlnode_factor", 1.0, raising=False)
+
+    def program(cluster: Any) -> Any:
+        factors, (own, step), sys.dlnode_factor = [1.0] * HIDDEN, regression(lambda: sys.dlnode_factor), 1.0
+        scaled = step if place == "unreachable" else lambda x: step(x * factors[x.shape[1]])
+        seen = list(cluster.train(scaled, of_lengths(2, 2, 3)))
+        factors[3], sys.dlnode_factor = 5.0, 2.0 if place == "unreachable" else 1.0
+        return seen, list(cluster.train(scaled, of_lengths(2, 3))), own.state
+
+    compare(program)
+
+
+def test_an_audit_takes_a_trace_from_before_a_change() -> None:
+    """The last batch has a shape that is traced after it."""
+    seed()
+    factors = [1.0] * HIDDEN
+    _, step = regression(lambda: factors[0])
+
+    def source() -> Iterator[torch.Tensor]:
+        yield from of_lengths(2, 2, 2)
+        factors[0] = 2.0
+        yield from of_lengths(2, 3)
+
+    with pytest.raises(TranslationError, match="cannot watch"), Cluster() as cluster:
+        list(cluster.train(step, source()))
+
+
+def test_further_shapes_and_audits_are_dry_and_give_the_same_bits(recordings: Any, request: Any) -> None:
+    def train() -> Any:
+        seed()
+        recordings.clear()
+        _, step = regression(dropout=0.3)
+        with Cluster() as cluster:
+            return [loss.item() for loss in cluster.train(step, of_lengths(2, 3, 4))], cluster.model_sha256
+
+    wanted = train()
+    assert not any(is_dry for is_dry, _ in recordings)
+    request.getfixturevalue("costly")
+    assert train() == wanted
+    assert [is_dry for is_dry, _ in recordings] == [False, True, True, True]
+
+
+@pytest.mark.usefixtures("costly")
+def test_a_dry_audit_finds_a_change() -> None:
+    seed()
+    factors = [1.0] * HIDDEN
+    _, step = regression(lambda: factors[0])
+    with pytest.raises(TranslationError, match="cannot watch"), Cluster() as cluster:
+        for _ in cluster.train(step, of_lengths(2, 2, 2, 2)):
+            factors[0] = 2.0
+
+
+@pytest.mark.usefixtures("costly")
+def test_a_step_that_needs_values_gets_them() -> None:
+    def step(x: torch.Tensor) -> Any:
+        counts = torch.arange(20 * x.shape[1]).square()
+        return x.sum() * counts.sum().item(), counts + 1
+
+    compare(lambda cluster: list(cluster.evaluate(step, of_lengths(2, 3))))
+
+
+@pytest.mark.usefixtures("costly")
+def test_python_computes_only_a_few_samples_of_a_large_step(recordings: Any, monkeypatch: Any) -> None:
+    monkeypatch.setattr(_attempts, "_MOST_BYTES", 8000)
+
+    def program(cluster: Any) -> Any:
+        own, step = regression()
+
+        def checking(x: torch.Tensor) -> Any:
+            assert x.isfinite().all()
+            return step(x)
+
+        return [loss for loss in cluster.train(checking, of_lengths(5, 5, 6, size=32))], own.state
+
+    compare(program)
+    assert {shape[0] for is_dry, shape in recordings if not is_dry} == {4}
+
+
+@pytest.mark.parametrize("use", ["none", "compared", "returned", "identical"])
+def test_a_text_selects_a_trace_only_if_the_step_reads_it(use: str, recordings: Any) -> None:
+    names = [f"{index}.png" for index in range(4)]
+
+    def program(cluster: Any) -> Any:
+        special = SimpleNamespace(name=names[3] if use == "identical" else None)
+
+        def step(batch: Any) -> Any:
+            batch = {key: x.float() if isinstance(x, torch.Tensor) else x for key, x in batch.items()}
+            is_special = batch["name"].startswith("3") if use == "compared" else batch["name"] is special.name
+            return batch["x"].sum() * (1 + is_special), batch["name"] if use == "returned" else ""
+
+        results = list(cluster.evaluate(step, [{"x": torch.ones(2), "name": name} for name in names]))
+        assert [text for _, text in results] == (names if use == "returned" else [""] * 4)
+        return [total for total, _ in results]
+
+    compare(program)
+    assert len(recordings) == {"none": 2, "identical": 3}.get(use, 4)
+
+
+@pytest.mark.parametrize("kind", _uniform_steps.UNIFORM)
+def test_an_optimizer_is_traced_once_for_all_parameters(kind: Any, monkeypatch: Any) -> None:
+    """test_all_optimizers has the results."""
+    model, steps = nn.Sequential(*(nn.Linear(6, 6) for _ in range(3))), []
+    own = Trainer(model, kind(model.parameters(), lr=0.01))
+    record = _uniform_steps.UniformStep.record
+    monkeypatch.setattr(_uniform_steps.UniformStep, "record", lambda step: steps.append(record(step)))
+    with Recording(Subject(own.step, None, Variables(), None), Batch(batches(1)[0], 0)).trying() as recording:
+        assert len([variable for variable in recording.trace(()).writes if variable.role == "trainable"]) == 6
+    assert len(steps) == 1
+
+
+def test_parameters_of_all_kinds_follow_their_optimizer() -> None:
+    """There are kernels, scalars, two groups, and a layer whose first gradient comes late."""
+
+    def program(cluster: Any) -> Any:
+        first, late, scales = nn.Conv2d(2, 3, 2), nn.Linear(3, 3), [nn.Parameter(torch.tensor(x)) for x in (1.0, 2.0)]
+        groups = [{"params": [*first.parameters(), *late.parameters()]}, {"params": scales, "weight_decay": 0.5}]
+        optimizer = optim.AdamW(groups, lr=0.01, amsgrad=True)
+
+        def step(batch: Any) -> Any:
+            optimizer.zero_grad()
+            y = first(batch[0]).mean((2, 3)) * scales[0] + scales[1]
+            (late(y) if batch[1] else y).square().mean().backward()
+            optimizer.step()
+
+        list(cluster.train(step, [(torch.randn(4, 2, 3, 3), index > 0) for index in range(3)]))
+        return first.state_dict(), late.state_dict(), scales, optimizer.state_dict()["state"]
+
+    compare(program)
+
+
+def test_a_later_call_searches_the_objects_of_python_only_for_a_new_alias(monkeypatch: Any) -> None:
+    seed()
+    own, searches, get_objects = trainer(), [], gc.get_objects
+    monkeypatch.setattr(gc, "get_objects", lambda: searches.append(1) or get_objects())
+
+    def count() -> int:
+        searches.clear()
+        list(cluster.train(own.step, batches(2)))
+        return len(searches)
+
+    with Cluster() as cluster:
+        count()
+        assert count() == 0
+        aliases = own.model.state_dict()
+        assert [count(), count()] == [1, 0]
+        del aliases
+
+
+def test_a_scheduler_that_is_made_between_two_calls_is_found() -> None:
+    def program(cluster: Any) -> Any:
+        own, step = regression()
+        list(cluster.train(step, of_lengths(2)))
+        scheduler = optim.lr_scheduler.ExponentialLR(own.optimizer, 0.9)
+
+        def source() -> Any:
+            for x in of_lengths(2, 2, 2):
+                yield x
+                scheduler.step()
+
+        return [scheduler.last_epoch for _ in cluster.train(step, source())]
+
+    compare(program)
+
+
+def test_a_long_wait_for_dlnode_says_what_it_is(monkeypatch: Any) -> None:
+    said = queue.SimpleQueue[str]()
+    monkeypatch.setattr(_experience, "_LONG_SECONDS", 0)
+    monkeypatch.setattr(_experience, "say", said.put)
+    with _experience.Experience(lambda: None).saying_if_long("tracing"):
+        assert said.get(timeout=60) == "tracing"
