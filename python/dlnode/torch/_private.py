@@ -123,10 +123,9 @@ def global_hooks() -> dict[str, Any]:
     return {name: member for name, member in members if name.startswith("_global_") and name.endswith("_hooks")}
 
 
-def has_step_hooks(optimizer: Any, own: int) -> bool:
-    """Report whether any hook surrounds the step of an optimizer, beside so many global ones."""
-    hooks = [each for name, each in global_hooks().items() if name.startswith("_global_optimizer_")]
-    return sum(map(len, [*hooks, optimizer._optimizer_step_pre_hooks, optimizer._optimizer_step_post_hooks])) > own
+def step_without_hooks(optimizer: Any) -> None:
+    """Call the step of an optimizer of PyTorch's. Its class has wrapped that once, to call the hooks."""
+    type(optimizer).step.__wrapped__(optimizer)
 
 
 def only_compares_types(name: str) -> bool:

@@ -58,7 +58,9 @@ class Family:
         for member in self.members.get(form, ()):
             unknown = frozenset(variables[key] for key in member.unknown if key in variables)
             own = origin._replace(unknown=unknown, outcomes=member.outcomes, texts=member.texts)
-            yield _beside(member.trace, witness, variables), own
+            trace = _beside(member.trace, witness, variables)
+            trace.structure, trace.digest = witness.structure, member.digest  # which take long to compute
+            yield trace, own
 
 
 def keep(

@@ -17,7 +17,6 @@ from dlnode._graph._functions import Value
 from dlnode._graph._layouts import inverse
 from dlnode._refusals import TranslationError
 from dlnode._run._pooling import Pooling
-from dlnode.torch import _private
 from dlnode.torch._rules._table import BATCH, POOLED, RANDOM
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._old_pooled_steps import OldPooledSteps
@@ -26,7 +25,6 @@ from dlnode.torch._trace._recorder import Recorder
 from dlnode.torch._trace._uniform_steps import UniformStep
 
 _KERNELS = "capturable", "foreach", "fused"  # the settings that only choose how PyTorch computes an update
-_OWN_HOOKS = 2  # for all optimizers, which `watching` registers
 
 
 class Optimizers:
@@ -41,8 +39,6 @@ class Optimizers:
         self.stepped: list[Any] = []
         self._thread = threading.get_ident()
         self._running: list[contextlib.ExitStack] = []  # one step may call another
-        self._uniform: UniformStep | None = None  # the running step, if PyTorch computes it without a record
-        self._has_stand_in = False  # whether the step of a stand-in for a parameter is running
 
     @contextlib.contextmanager
     def watching(self, parameters: list[torch.Tensor]) -> Iterator[None]:
@@ -82,8 +78,8 @@ class Optimizers:
     def _sum(self, x: Array) -> Array:
         return summed(self.recorder, x.astype("float32" if self.pooling else x.dtype)).astype(x.dtype)
 
-    def _before_step(self, optimizer: Any, args: Any, options: dict[str, Any]) -> None:
-        if threading.get_ident() != self._thread or self._has_stand_in:
+    def _before_step(self, optimizer: Any, *_: Any) -> None:
+        if threading.get_ident() != self._thread:
             return
         if not any(optimizer is known for known in self.known):
             remedy = "Keep it in a variable that the step names"
@@ -93,30 +89,14 @@ class Optimizers:
             stack.enter_context(_changed(group, {name: False for name in _KERNELS if name in group}))
             if len(self._running) == 1:
                 self._mark_gradients(group["params"])
-        if self._rules and len(self._running) == 1:
-            self._apply_rules(self._rules, optimizer, stack)
-        elif len(self._running) == 1 and all(closure is None for closure in (*args[1:], *options.values())):
-            self._try_uniform_step(optimizer, stack)
+        if len(self._running) == 1:
+            self._surround(optimizer, stack)
         self.stepped.append(optimizer)
 
-    def _try_uniform_step(self, optimizer: Any, stack: contextlib.ExitStack) -> None:
-        if _private.has_step_hooks(optimizer, _OWN_HOOKS):
-            return
-        self._has_stand_in = True
-        try:
-            self._uniform = UniformStep.of(self.recorder, optimizer)
-        finally:
-            self._has_stand_in = False
-        if self._uniform:
-            stack.enter_context(self._uniform.unrecorded())
-
     def _after_step(self, optimizer: Any, *_: Any) -> None:
-        if threading.get_ident() != self._thread or self._has_stand_in:
+        if threading.get_ident() != self._thread:
             return
         self._running.pop().close()
-        if uniform := self._uniform:
-            self._uniform = None
-            uniform.record()
         with self.recorder.paused():
             parameters = (p for group in optimizer.param_groups for p in group["params"] if p.grad is not None)
             self.consumed += ((parameter, self.recorder.value(parameter.grad)) for parameter in parameters)
@@ -133,14 +113,21 @@ class Optimizers:
             if sources & (BATCH | RANDOM) and not sources & POOLED:
                 parameter.grad = self._pooled(parameter, gradient)
 
-    def _apply_rules(self, rules: PooledSteps, optimizer: Any, stack: contextlib.ExitStack) -> None:
-        """Let them surround the step itself. The user's hooks come before and after, and see the user's settings."""
-        step = contextlib.ExitStack()
+    def _surround(self, optimizer: Any, stack: contextlib.ExitStack) -> None:
+        """Surround the step itself. The user's hooks come before and after, and see the user's settings."""
+        step, unrecorded = contextlib.ExitStack(), stack.enter_context(contextlib.ExitStack())  # also after an error
 
-        def begin(*_: Any) -> None:
-            if len(self._running) == 1:
+        def begin(_: Any, args: Any, options: dict[str, Any]) -> None:
+            if len(self._running) != 1:
+                return
+            if self._rules:
                 self._mark_gradients([p for group in optimizer.param_groups for p in group["params"]])
-                step.enter_context(rules.stepping(optimizer))
+                step.enter_context(self._rules.stepping(optimizer))
+            has_closure = any(closure is not None for closure in (*args[1:], *options.values()))
+            if not has_closure and (uniform := UniformStep.of(self.recorder, optimizer)):
+                step.callback(uniform.record)
+                step.enter_context(unrecorded)
+                unrecorded.enter_context(uniform.unrecorded())
 
         def end(*_: Any) -> None:
             if len(self._running) == 1:

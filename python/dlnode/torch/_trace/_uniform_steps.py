@@ -17,6 +17,7 @@ from dlnode._graph._arrays import Array
 from dlnode._graph._functions import Function, Op, Value
 from dlnode._graph._layouts import ELEMENTWISE, inverse
 from dlnode._graph._prune import pruned
+from dlnode.torch import _private
 from dlnode.torch._rules._table import VARIABLE
 from dlnode.torch._trace._formulas import mapped
 from dlnode.torch._trace._numbers import Number
@@ -39,7 +40,7 @@ class _Pattern(NamedTuple):
 
 
 class UniformStep:
-    """One step of an optimizer. The optimizer must have no hooks, and get no closure."""
+    """One step of an optimizer. It must get no closure."""
 
     def __init__(self, recorder: Recorder, optimizer: Any, patterns: list[tuple[Tensor, _Pattern]]) -> None:
         self.recorder, self.optimizer, self._patterns = recorder, optimizer, patterns
@@ -129,7 +130,7 @@ def _recorded(recorder: Recorder, optimizer: Any, group: dict[str, Any], paramet
         vars(copy).update(vars(optimizer), param_groups=[group | {"params": [stand_in]}])
         copy.state = collections.defaultdict(dict, {stand_in: state})
     first = len(recorder.graph.ops)
-    type(optimizer).step(copy)
+    _private.step_without_hooks(copy)
     with recorder.paused():
         lasts = {name: recorder.value(x).value for name, x in _tensors_of(copy, stand_in).items()}
     outputs = {name: value for name, value in lasts.items() if value is not inputs.get(name)}
