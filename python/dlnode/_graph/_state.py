@@ -8,6 +8,8 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from dlnode._graph._functions import TYPES
+
 Arrays = dict[str, Any]  # by the names of the state
 
 FROZEN = "frozen"  # the role of a weight that no step of a run changes
@@ -39,6 +41,12 @@ class Entry(NamedTuple):
     label: str  # for messages
     is_learning_rate: bool  # whether the job gives it its value
     storage: str = ""  # "bfloat16" or "float16" for a frozen variable of that type, whose arrays have its bits as int16
+
+
+def entry_of(name: str, role: str, dtype: str, shape: tuple[int, ...], label: str) -> Entry:
+    """Return the entry for a tensor of any type. One of 16 bits keeps these only if it is frozen."""
+    storage = dtype if role == FROZEN and TYPES[dtype] != dtype else ""
+    return Entry(name, role, TYPES[dtype], shape, None, label, False, storage)
 
 
 def stored_name(entry: Entry) -> str:

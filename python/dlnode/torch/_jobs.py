@@ -44,6 +44,7 @@ from dlnode.torch._runs._slots import Form, Slot, State, digests_of
 from dlnode.torch._trace._changes import refusal
 from dlnode.torch._trace._results import room_for
 from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, frozen_among, idle_program
+from dlnode.torch._trace._tensors import bits_of
 from dlnode.torch._updates import Update
 
 __all__ = ["Demand", "Jobs", "OtherRulesError", "digests_of"]
@@ -308,7 +309,7 @@ class Jobs:
         indices = {variable: index for index, variable in enumerate(variables)}
         digests = [(indices[variable], digest) for variable, digest in outcome.digests.items()]
         small = () if outcome.is_cut else self.lag.never_lagging(outcome.values)
-        values = [(indices[variable], outcome.values[variable].numpy().tobytes().hex()) for variable in small]
+        values = [(indices[variable], bits_of(outcome.values[variable]).tobytes().hex()) for variable in small]
         self.lag.note_written(outcome.values)
         try:
             shelf.add(journal, End(outcome.batches, outcome.is_cut, digests, values, outcome.failure), outcome.state)
@@ -452,7 +453,7 @@ class Jobs:
         directory = Path(tempfile.mkdtemp(dir=self.workspace.scratch))
         examples = {f"x{number}": _example(array, demand.size) for number, array in enumerate(arrays, 1)}
         store_batch(directory / "example", examples)
-        values = (variable.stored(variable.value) for variable in demand.variables)
+        values = (variable.stored(variable.value, entry) for variable, entry in zip(demand.variables, form.entries))
         save_variables(directory / _job_file.WEIGHTS, form.entries, itertools.chain(values, [np.zeros(FILLER.shape)]))
         _job_file.write_job(directory / "job.yaml", _job(form, plan, program, list(examples)), {})
         form.files = _interrupted.hashes_of_job(directory)

@@ -4,7 +4,7 @@ import contextlib
 import functools
 import importlib
 import sys
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 import torch
@@ -217,19 +217,14 @@ def without_fused_scaling(optimizers: list[Any]) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def in_float32(halves: Collection[torch.dtype]) -> Iterator[None]:
-    """Ignore autocast and casts to some types, as a trace does."""
-
-    class WithoutCasts(DispatchMode):
-        def __torch_dispatch__(self, op: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
-            kwargs = kwargs or {}
-            return op(*args, **kwargs | {"dtype": torch.float32} if kwargs.get("dtype") in halves else kwargs)
+def without_autocast() -> Iterator[None]:
+    """Ignore autocast, as a trace does."""
 
     def enter(original: Callable[..., Any], autocast: Any) -> Any:
         with disabled(autocast):
             return original(autocast)
 
-    with torch.autocast("cpu", enabled=False), intercepted(torch.autocast, "__enter__", enter), WithoutCasts():
+    with torch.autocast("cpu", enabled=False), intercepted(torch.autocast, "__enter__", enter):
         yield
 
 

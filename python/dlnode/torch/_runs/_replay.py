@@ -13,9 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import numpy as np
 import safetensors
-import torch
 
 from dlnode._data import _blocks
 from dlnode._data._encoding import Tensors
@@ -143,10 +141,9 @@ class Replay(Nodes):
         for variable in variables:
             self.digests[self.layout.places[variable]] = digests[variable]
             if variable in stored:
-                array = np.frombuffer(bytes.fromhex(stored[variable]), variable.dtype)
-                variable.value = torch.from_numpy(array.copy()).view(variable.shape)
+                variable.value = variable.from_bytes(bytes.fromhex(stored[variable]))
             elif variable.value is None:
-                variable.value = torch.from_numpy(np.zeros(variable.shape, variable.dtype))
+                variable.value = variable.from_bytes(None)
         self.lag.note_written(variables, {v: digests[v] for v in variables if v not in stored})
         self.shelf.note_passed(match.call)
         if self.layout.kind == "train":

@@ -11,18 +11,19 @@ from typing import Any, NamedTuple
 import torch
 
 from dlnode._graph._layouts import inverse, pick
-from dlnode._graph._state import Entry, decoded, stored_name
+from dlnode._graph._state import FROZEN, Entry, decoded, entry_of, stored_name
 from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._tensors import read_arrays
 from dlnode.torch._trace._steps import FILLER, Variable
+from dlnode.torch._trace._tensors import bits_of
 
 # The digests that the end of an epoch has left for the next call of `digests_of`, each with its value.
 _noted: weakref.WeakKeyDictionary[Variable, tuple[torch.Tensor | None, str]] = weakref.WeakKeyDictionary()
 
 
 def digest_of(tensor: torch.Tensor) -> str:
-    return hashlib.sha256(tensor.detach().contiguous().numpy().reshape(-1).view("uint8")).hexdigest()
+    return hashlib.sha256(bits_of(tensor).reshape(-1).view("uint8")).hexdigest()
 
 
 def digests_of(variables: Iterable[Variable] | Mapping[Variable, torch.Tensor]) -> dict[Variable, str]:
@@ -61,14 +62,15 @@ class Slot(NamedTuple):
         return Slot._make([*fields[:3], *map(tuple, fields[3:])])
 
     def entry(self, index: int) -> Entry:
-        return Entry(f"v/{index}", self.role, self.dtype, tuple(pick(self.shape, self.order)), None, self.path, False)
+        return entry_of(f"v/{index}", self.role, self.dtype, tuple(pick(self.shape, self.order)), self.path)
 
     def read(self, state: Path, index: int) -> torch.Tensor:
         """Return the value that a checkpoint has for this slot."""
         entry = self.entry(index)
         for file in files_of(state):
             for _, array in read_arrays(file, [stored_name(entry)]):
-                return torch.from_numpy(decoded(entry, array)).permute(inverse(list(self.order))).contiguous()
+                value = torch.from_numpy(decoded(entry, array)).to(getattr(torch, self.dtype))
+                return value.permute(inverse(list(self.order))).contiguous()
         raise ValueError(f"{state} lacks {self.path}")
 
 
@@ -93,7 +95,7 @@ class State(NamedTuple):
     digests: list[str | None]
 
     def places(self) -> dict[Content, int]:
-        pairs = enumerate(zip(self.slots, self.digests))
+        pairs = (pair for pair in enumerate(zip(self.slots, self.digests)) if pair[1][0].role != FROZEN)
         return {Content(digest, slot.dtype, slot.shape): index for index, (slot, digest) in pairs}
 
     def read(self, index: int) -> torch.Tensor:

@@ -21,7 +21,7 @@ from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._batches import tensor_of
 from dlnode.torch._trace._recording import Recording
 from dlnode.torch._trace._steps import Trace
-from dlnode.torch._trace._tensors import dtype_of
+from dlnode.torch._trace._tensors import dtype_of, widened
 
 DISTURBANCES = [(seed, sign) for seed in range(1, DISTURBED_PAIRS + 1) for sign in (1, -1)]
 
@@ -31,7 +31,7 @@ _FOLDED = 4093  # values that are kept of a larger tensor; a prime, so that no a
 def folded(x: Any) -> Any:
     """Return a few sums of the elements of a tensor or an array. They differ about as much as all elements do."""
     if isinstance(x, torch.Tensor):
-        flat = x.detach().reshape(-1)
+        flat = widened(x.detach()).reshape(-1)
     else:
         flat = tensor_of(np.ravel(x) if np.result_type(x) == np.float32 else np.array(x, "float64").ravel())
     if len(flat) <= _FOLDED:
@@ -101,12 +101,13 @@ class Check(Reference):
                 reals[mark] = real
 
         layout, given = self.step.own_layout(), {}
-        state = {name: variable.stored(recording.starts.get(variable)) for variable, name in self.names.items()}
+        entries = {variable: layout.entries[index] for variable, index in layout.places.items()}
+        state = {entry.name: v.stored(recording.starts.get(v), entry) for v, entry in entries.items()}
         state[layout.entries[-1].name] = np.zeros(1, "float32")
         for value in filter(self.present.__contains__, reals):
             given[value], name = len(layout.entries), f"given/{len(given)}"
             layout.entries.append(Entry(name, "weight", value.dtype, value.shape, None, "", False))
-            state[name] = reals[value].numpy().astype(dtype_of(reals[value]), copy=False)
+            state[name] = widened(reals[value]).numpy().astype(dtype_of(reals[value]), copy=False)
         file = self.step.program(layout, b.ops, logs, given=given)
         numbers = [recording.number_values[value] for value in self.trace.numbers]
         arrays = self.step.arrays(recording.batch, numbers, 0, [0, 0, 0])

@@ -18,12 +18,12 @@ from dlnode._patching import intercepted
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._nests import map_leaves
-from dlnode.torch._trace import _encoders
+from dlnode.torch._trace import _encoders, _halves
 from dlnode.torch._trace._check import DISTURBANCES, disturb, folded
 from dlnode.torch._trace._numbers import PLAIN
 from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._recording import Recording
-from dlnode.torch._trace._tensors import HALVES, key_of
+from dlnode.torch._trace._tensors import key_of
 
 _SMALL = 1 << 16  # elements of a tensor that is compared even if the recording has not touched it
 
@@ -86,7 +86,7 @@ class PlainCall(Reference):
                 disturb(recording, seed, sign)
                 self._seed(2 * seed + (sign > 0))
             if recording.has_halves:
-                stack.enter_context(_private.in_float32(HALVES))
+                stack.enter_context(_halves.as_storage())
             if recording.subject.cards:
                 stack.enter_context(recording.subject.cards.redirecting([]))
             if recording.subject.cards and torch.backends.mha.get_fastpath_enabled():  # which that redirection bars

@@ -21,6 +21,7 @@ from dlnode.torch._rules._views import VIEWS, View
 from dlnode.torch._trace._code import Place, users_line
 from dlnode.torch._trace._dry import GivenUp, Skipping
 from dlnode.torch._trace._generators import Generators, Stream
+from dlnode.torch._trace._halves import Halves, rounded
 from dlnode.torch._trace._observer import unobserved
 from dlnode.torch._trace._tensors import DYNAMIC_SHAPE, HALVES, NEEDS_VALUE, Tensors, dtype_of, tensors_in
 
@@ -69,7 +70,9 @@ def _is_dense(result: Any) -> bool:
 def _narrowed(array: Array, tensor: Tensor) -> Array:
     """Return an array in the type of a tensor. The format keeps an integer of 16 bits in one of 32."""
     array = array.astype(dtype_of(tensor))
-    if tensor.element_size() != 2 or array.value.is_float:
+    if tensor.dtype in HALVES:
+        return rounded(array, tensor.dtype)
+    if tensor.element_size() != 2:
         return array
     return apply("shift_right_arithmetic", apply("shift_left", array, 16), 16) if tensor.is_signed() else array & 0xFFFF
 
@@ -80,6 +83,7 @@ class Recorder(Tensors, _private.DispatchMode):
     def __init__(self, stored_order: Callable[[Tensor], Sequence[int]], seeds: Collection[int] = ()) -> None:
         super().__init__(stored_order)
         self.has_halves = False  # whether float32 has replaced a type of 16 bits
+        self._halves = Halves()
 
         self.key = self.graph.input("uint64", [3], RANDOM)
         self.noise: dict[Value, Tensor] = {}  # the numbers that PyTorch has drawn
@@ -164,8 +168,8 @@ class Recorder(Tensors, _private.DispatchMode):
     def _record(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         signature = _private.signature(op)
         name = signature.name
-        if kwargs.get("dtype") in HALVES:
-            self.has_halves, kwargs = True, kwargs | {"dtype": torch.float32}
+        self.has_halves |= kwargs.get("dtype") in HALVES
+        kwargs = self._halves.options(args, kwargs)
         if name in _ONLY_OF_SHAPES:
             return op(*args, **kwargs)
         if signature.is_composite:  # autograd expands these, but not within a decomposition or inference_mode
@@ -175,6 +179,10 @@ class Recorder(Tensors, _private.DispatchMode):
             raise Unsupported("torch.distributed", "Remove it, and start the script once: the cluster divides the work")
         if signature.outs:
             return self._write_outs(op, signature.outs, args, kwargs)
+        if self._halves.needs_float32(op, args, kwargs):
+            self.has_halves = True
+            with self:
+                return self._halves.in_float32(op, args, kwargs)
         if op.namespace == "aten":
             if special := getattr(self, f"_op_{name.strip('_')}", None):
                 return special(op, *args, **kwargs)

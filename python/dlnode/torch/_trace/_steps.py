@@ -13,9 +13,9 @@ import torch
 
 from dlnode._graph import _file
 from dlnode._graph._functions import POOL, TYPES, Builder, Function, Op, Value
-from dlnode._graph._layouts import inverse, pick
+from dlnode._graph._layouts import pick
 from dlnode._graph._prune import all_ops, pruned, substituted, used_inputs
-from dlnode._graph._state import FROZEN, WEIGHT_ROLES, Entry
+from dlnode._graph._state import FROZEN, WEIGHT_ROLES, Entry, entry_of
 from dlnode._patching import without_collections
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._batches import Batch
@@ -24,6 +24,7 @@ from dlnode.torch._trace._formulas import Formula
 from dlnode.torch._trace._generators import Use
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._results import Result, Words, packed_logs, room_for, short_logs
+from dlnode.torch._trace._tensors import bits_of, widened
 
 FILLER = Entry("filler", "weight", "float32", (1,), None, "", False)  # since a job needs a weight
 
@@ -36,7 +37,7 @@ class Variable:
 
     path: str
     role: str
-    dtype: str
+    dtype: str  # in a program, one of 16 bits is float32
     shape: tuple[int, ...]
     order: list[int]
     value: torch.Tensor | None  # before the batches that the nodes have now; None if one of these creates it
@@ -47,16 +48,23 @@ class Variable:
 
     def entry(self, name: str, is_frozen: bool = False) -> Entry:
         role = FROZEN if is_frozen else self.role
-        return Entry(name, role, self.dtype, tuple(pick(self.shape, self.order)), None, self.path, False)
+        return entry_of(name, role, self.dtype, tuple(pick(self.shape, self.order)), self.path)
 
-    def stored(self, tensor: torch.Tensor | None) -> Any:
-        """Return a value as the nodes have it."""
+    def stored(self, tensor: torch.Tensor | None, entry: Entry | None = None) -> Any:
+        """Return a value as a program sees it, or as the nodes keep it for an entry."""
         if tensor is None:
-            return np.zeros(pick(self.shape, self.order), self.dtype)
-        return tensor.detach().permute(self.order).contiguous().numpy().astype(self.dtype, copy=False)
+            return np.zeros(pick(self.shape, self.order), TYPES[self.dtype])
+        tensor = tensor.detach().permute(self.order)
+        if entry and entry.storage:
+            return bits_of(tensor)
+        return bits_of(widened(tensor)).astype(TYPES[self.dtype], copy=False)
 
-    def from_stored(self, array: Any) -> torch.Tensor:
-        return torch.from_numpy(array).permute(inverse(self.order)).contiguous()
+    def from_bytes(self, data: bytes | None) -> torch.Tensor:
+        """Return the value with the bytes that `bits_of` has given, or else zeros."""
+        value = torch.zeros(self.shape, dtype=getattr(torch, self.dtype), device="cpu")
+        if data:
+            bits_of(value).reshape(-1).view("uint8")[:] = np.frombuffer(data, "uint8")
+        return value
 
     def tensor_in(self, snapshot: Snapshot) -> torch.Tensor | None:
         """Return what its place holds, unless that is another variable now."""

@@ -46,6 +46,22 @@ def dtype_of(tensor: Tensor) -> str:
     return TYPES[name]
 
 
+def stored_type_of(tensor: Tensor) -> str:
+    """Like `dtype_of`, but a type of 16 bits keeps its name."""
+    return str(tensor.dtype).removeprefix("torch.") if tensor.dtype in HALVES else dtype_of(tensor)
+
+
+def widened(tensor: Tensor) -> Tensor:
+    """Return a tensor in a type that NumPy and the nodes compute with."""
+    return tensor.float() if tensor.dtype in HALVES else tensor
+
+
+def bits_of(tensor: Tensor) -> Any:
+    """Return an array with the bytes of a tensor. It shares their memory, if that is contiguous."""
+    tensor = tensor.detach().contiguous()
+    return (tensor.view(torch.int16) if tensor.dtype in HALVES else tensor).numpy()
+
+
 def card_of(tensor: Tensor) -> torch.device | None:
     return tensor.device if tensor.is_cuda else None
 
@@ -72,7 +88,7 @@ def _refuse_write(*_: Array) -> NoReturn:
 
 def _as_numpy(tensor: Tensor) -> Any:
     """Return a copy, since a storage that NumPy has seen cannot be resized."""
-    return tensor.detach().clone().numpy()
+    return widened(tensor.detach()).clone().numpy()
 
 
 def tensors_in(nest: Any) -> list[Tensor]:
@@ -194,8 +210,6 @@ class Tensors:
     def _add_outside(self, tensor: Tensor) -> None:
         if tensor.device.type != "cpu":
             raise Unsupported(f"a tensor on {tensor.device}", _ON_CARD if tensor.is_cuda else _ON_CPU)
-        if tensor.dtype in HALVES:
-            raise Unsupported(f"a state of the type {tensor.dtype}", "Call model.float()")
         if not tensor.numel():
             self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = _Node(self._constant(tensor))
             return

@@ -11,7 +11,7 @@ from dlnode.torch._rules._images import kernel_order
 from dlnode.torch._trace._memory import is_large
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Variable
-from dlnode.torch._trace._tensors import dtype_of, key_of
+from dlnode.torch._trace._tensors import key_of, stored_type_of
 
 
 class Variables:
@@ -37,7 +37,7 @@ class Variables:
 
     def at(self, path: str, tensor: torch.Tensor, snapshot: Snapshot, value: torch.Tensor | None = None) -> Variable:
         """Return the variable for what a place holds. `value` is that of a new one."""
-        dtype, shape = dtype_of(tensor), tuple(tensor.shape)
+        dtype, shape = stored_type_of(tensor), tuple(tensor.shape)
         if (path, dtype, shape) not in self.all:
             role = "optimizer" if path in snapshot.optimizer_paths or self._is_of_scaler(path, snapshot) else "weight"
             self.all[path, dtype, shape] = Variable(path, role, dtype, shape, self.stored_order(tensor), value)
@@ -77,7 +77,8 @@ class Variables:
     def copy_of(self, tensor: torch.Tensor, snapshot: Snapshot) -> torch.Tensor:
         """Return a copy that must not be changed. It is the value of a variable, if that is equal."""
         if is_large(tensor):
-            variable = self.all.get((snapshot.first_paths.get(key_of(tensor)), dtype_of(tensor), tuple(tensor.shape)))
+            path = snapshot.first_paths.get(key_of(tensor))
+            variable = self.all.get((path, stored_type_of(tensor), tuple(tensor.shape)))
             value = variable and variable.value
             if value is not None and value.dtype == tensor.dtype and torch.equal(value, tensor):
                 return value
