@@ -322,6 +322,7 @@ class Call:
         nodes.journal.end()  # a restart would have to compute all steps again too
         if nodes.has_state_after(self._last.batches - self._first):
             remedy = "It is faster to train on itertools.islice(batches, n) at a time, and to use the model in between"
+            remedy = getattr(self.tracer.subject.step, "advice", remedy)  # the step of a framework has its own
             cause = "the loop uses the model, so this machine repeats the steps of the nodes"
             self.experience.warn_once(f"{cause}. {remedy}")
         return self._state_at(nodes, self._last)

@@ -7,6 +7,7 @@ These modules speak of *calls*, although a call whose batches need several epoch
 
     _identity       by which a call and each of its batches are recognized, also after a change of the tracer
     _journal        the batches and the results of a call
+    _packed         the results that are too large for its lines
     _old_journal    reads those of release 785c273
     _interrupted    finds and verifies the run of an interrupted call, and ends the runs that are of no use
     _finished       the finished calls, and which of their states are kept

@@ -7,6 +7,7 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
     _recording                one call of the step, and the `Trace` that it gives
       _recorder                 follows each ATen operation; _tensors has their views and writes
       _dry, _texts              skips the operations on large tensors; hides the texts of a batch
+      _halves                   bfloat16 and float16 as types for storage
       _functions                replaces the functions that the recorder cannot follow; _recurrent those of RNNs
       _lists, _encoders         lists that hold scalar tensors; the padding of nn.TransformerEncoder
       _numbers                  stands for a Python number that changes from batch to batch
@@ -23,6 +24,7 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
     _reach, _watch            the Python state that a step can reach; whether that has changed
     _schedulers               finds those of its optimizers, which belong to that state
     _steps                    a trace, and its program
+    _results                  how the tensors that it returns reach Python
     _check, _plain            compare that program with the recording, and that with a plain call of the step
     _rows, _changes           decide which batches share an update of machines=
     _memory                   frees the copies that traces make of a large state

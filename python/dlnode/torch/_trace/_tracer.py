@@ -429,7 +429,8 @@ class Tracer:
             cause = f"the step uses {used[0]}, which the body of the loop changes"
             raise TranslationError(f"{recording.line_of(used[0])}: {cause}. Let the batch bring it")
         if recording.has_halves:
-            experience.warn_once("dlnode ignores autocast and types of 16 bits, and trains in float32")
+            weights = "A weight of 16 bits keeps its type, and each write to it rounds"
+            experience.warn_once(f"dlnode ignores autocast, and computes in float32. {weights}")
         self.outcomes = trace.outcomes | self.outcomes
         for variable, start in recording.starts.items():
             if start.numel() == 1 and variable not in self.variables.written:
