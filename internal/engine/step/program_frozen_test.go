@@ -1,6 +1,8 @@
 package step
 
 import (
+	"bytes"
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,10 +30,14 @@ type base struct {
 	storage program.Storage
 	pooled  int
 	offset  float32 // of all elements
+
+	features int // 0 means baseFeatures
 }
 
+func (v base) size() int { return cmp.Or(v.features, baseFeatures) }
+
 func (v base) edit(file *program.File) {
-	states, shape := len(file.State), program.Float32.Of(baseFeatures, baseFeatures)
+	states, shape := len(file.State), program.Float32.Of(v.size(), v.size())
 	file.State = append(file.State, program.Variable{Name: "base", Shape: shape, Role: v.role, Storage: v.storage})
 	for i := range file.Steps {
 		var b program.Builder
@@ -42,8 +48,9 @@ func (v base) edit(file *program.File) {
 		}
 		matrix := values[states]
 		values = slices.Delete(values, states, states+1)
-		axes := &program.DotAxes{LeftSum: []int{1}, RightSum: []int{1}}
-		values[states] = b.Op(program.Op{Code: program.Dot, Args: []program.Value{values[states], matrix}, Dot: axes})
+		axes := &program.DotAxes{LeftSum: []int{1}, RightSum: []int{0}}
+		factors := []program.Value{values[states], b.Transpose(matrix, 1, 0)}
+		values[states] = b.Op(program.Op{Code: program.Dot, Args: factors, Dot: axes})
 		renumbered := func(old []program.Value) (all []program.Value) {
 			for _, v := range old {
 				all = append(all, values[v])
@@ -62,15 +69,15 @@ func (v base) edit(file *program.File) {
 // open returns the task of a job with the base, whose elements all types have.
 func (v base) open(t *testing.T) *Task {
 	t.Helper()
-	tr := testjobs.Traced{Epochs: 2, Coupled: true, Pooled: v.pooled, Features: baseFeatures, Edit: v.edit}
+	tr := testjobs.Traced{Epochs: 2, Coupled: true, Pooled: v.pooled, Features: v.size(), Edit: v.edit}
 	j, data, start, err := tr.Open(t.TempDir())
 	must(0, err)(t)
 	t.Cleanup(func() { must(0, dataset.Close(data))(t) })
 
 	zeros := must(os.ReadFile(start))(t)
-	all := must(tensorfile.Read(strings.NewReader(string(zeros)), int64(len(zeros))))(t)
-	matrix := checkpoint.Tensor{Name: "model/base", Shape: []int{baseFeatures, baseFeatures}}
-	for i := range baseFeatures * baseFeatures {
+	all := must(tensorfile.Read(bytes.NewReader(zeros), int64(len(zeros))))(t)
+	matrix := checkpoint.Tensor{Name: "model/base", Shape: []int{v.size(), v.size()}}
+	for i := range v.size() * v.size() {
 		matrix.Data = append(matrix.Data, float32(i%7-3)/64+v.offset)
 	}
 	types := map[program.Storage]floats.Type{"": floats.F32, program.BFloat16: floats.BF16, program.Float16: floats.F16}
@@ -85,8 +92,8 @@ func (v base) open(t *testing.T) *Task {
 	return must(must(NewTask(j, data, nil))(t).LoadWeights(start))(t)
 }
 
-// finalState trains a task to its end.
-func finalState(t *testing.T, task *Task) *State {
+// lastState trains a task to its end.
+func lastState(t *testing.T, task *Task) *State {
 	t.Helper()
 	r := fedSolo(t, task, task.Start(), nil, 2)
 	for !r.Done() {
@@ -98,13 +105,27 @@ func finalState(t *testing.T, task *Task) *State {
 func TestFreezingAVariableInAnyTypeChangesNoBit(t *testing.T) {
 	t.Parallel()
 	for _, pooled := range []int{0, 2} {
-		want := finalState(t, base{role: program.Weight, pooled: pooled}.open(t)).params
+		want := lastState(t, base{role: program.Weight, pooled: pooled}.open(t)).params
 		want = want[:len(want)-baseFeatures*baseFeatures]
 		for _, storage := range []program.Storage{"", program.BFloat16, program.Float16} {
 			task := base{role: program.Frozen, storage: storage, pooled: pooled}.open(t)
-			if got := finalState(t, task).params; !slices.Equal(got, want) {
+			if got := lastState(t, task).params; !slices.Equal(got, want) {
 				t.Errorf("with %d pooled batches and the storage %q, the weights differ", pooled, storage)
 			}
+		}
+	}
+}
+
+func TestAStepMakesNoCopyOfATransposedFrozenVariable(t *testing.T) {
+	t.Parallel()
+	for _, pooled := range []int{0, 2} {
+		needs := func(features int) int64 {
+			v := base{role: program.Frozen, storage: program.BFloat16, pooled: pooled, features: features}
+			return v.open(t).Program.Needs().Node
+		}
+		const few, many = 32, 512
+		if more := needs(many) - needs(few); more >= 2*many*many {
+			t.Errorf("with %d pooled batches, the larger base takes %d further bytes in each step", pooled, more)
 		}
 	}
 }
@@ -112,10 +133,10 @@ func TestFreezingAVariableInAnyTypeChangesNoBit(t *testing.T) {
 func TestADeviceGetsTheFrozenVariablesOnce(t *testing.T) {
 	t.Parallel()
 	task := base{role: program.Frozen, storage: program.BFloat16}.open(t)
-	want := Digest(task, finalState(t, task))
+	want := Digest(task, lastState(t, task))
 	for _, d := range []device.Device{new(reference.Device), emulatedCard(emulator.Faults{})} {
 		onDevice := must(WithDevice(task, d))(t)
-		if Digest(onDevice, finalState(t, onDevice)) != want {
+		if Digest(onDevice, lastState(t, onDevice)) != want {
 			t.Errorf("%s ends in another state than the CPU", d.Name())
 		}
 	}

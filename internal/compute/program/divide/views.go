@@ -46,6 +46,8 @@ func findViews(g *lowered, isLive []bool, version int) views {
 			w.isView[i] = len(op.Data) <= mostViewBytes
 		case program.Reshape, program.Broadcast:
 			w.isView[i] = depth < mostViewDepth
+		case program.Transpose, program.Slice:
+			w.isView[i] = depth < mostViewDepth && w.isOfKeptVariable(g, op.Args[0])
 		case program.Reverse: // of a kernel, for the gradient of a convolution's input
 			w.isView[i] = repeatsMore && depth < mostViewDepth
 		case program.Negate, program.Add, program.Subtract, program.Multiply:
@@ -75,6 +77,16 @@ func (w views) followsNormalization(g *lowered, i int) bool {
 		return len(roots) == 1 && g.rounds[roots[0]] < g.rounds[v] && g.shapes[roots[0]].Len() == g.shapes[v].Len()
 	}
 	return false
+}
+
+// isOfKeptVariable reports whether a value is a view of a variable that the step does not change. Such weights may be
+// most of a node's memory, as the base of an adapter is, so a step must not rearrange them. This decides no bit.
+func (w views) isOfKeptVariable(g *lowered, v value) bool {
+	if len(w.roots[v]) != 1 {
+		return false
+	}
+	root := w.roots[v][0]
+	return int(root) < min(len(g.Inputs), len(g.Outputs)) && g.Outputs[root] == root && g.sites[root] == shared
 }
 
 // rootsOf returns the distinct values that must be stored so that some values can be used.
