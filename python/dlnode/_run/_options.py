@@ -35,13 +35,14 @@ class Options:
         kubernetes: The number of pods that train, in the current context of kubectl.
         image: For those pods, a container image with this release of dlnode.
         flags: Further flags of `dlnode train`, or with `nodes` of `dlnode launch`. Give files as `pathlib.Path`.
-        dir: A directory that keeps the runs. The same call resumes its unfinished run, or takes its finished one.
+        dir: A directory that keeps the runs, so that a repeated script resumes. Finished fits of Keras stay there,
+            and the finished calls of PyTorch until Python exits without an error. `dlnode view` shows the curves.
         same_data: Whether to resume a run in `dir` even if dlnode cannot recognize the fed data as that of the run.
         machines: The number of machines that each take whole batches, whose gradients an update pools. This changes
             the model: the learning rate is scaled, and the gradients are quantized if the link demands that.
         link: The speed of the network between those machines, such as "10Gbit". The default is 1 Gbit/s.
-        microbatch: The number of samples in a node's unit of work. This changes the rounding of the gradient, and the
-            samples over which batch normalization computes its statistics, unless it has `synchronized=True`.
+        microbatch: The number of samples in a node's unit of work. This changes the rounding of the gradient. In a
+            translated Keras model, batch normalization also computes its statistics over these samples alone.
         device: What the nodes compute on: "cpu", "cuda" (a node for each of a machine's cards), "cuda:N" (one card),
             or "auto" (the cards of each machine that has some, and otherwise its CPU). It may be a `torch.device`.
             All values give the same model. The default is the CPU. With any value, a Keras model is traced.
