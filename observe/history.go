@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/internal/node/journal"
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/train"
 	"github.com/dlnode/dlnode/train/report"
 )
@@ -16,6 +18,7 @@ type History struct {
 	dir    string
 	now    func() time.Time
 	merger *journal.Merger
+	mean   legend.Weighting // see legend.Legend.RunningMean
 	*merged
 }
 
@@ -42,6 +45,9 @@ type merged struct {
 // several runs. The error wraps fs.ErrNotExist if there is no journal.
 func Open(dir string) (*History, error) {
 	h := &History{dir: dir, now: time.Now, merger: journal.NewMerger(dir), merged: &merged{}}
+	if l, _ := legend.OfNode(rundir.Dir(dir)); l != nil { // whoever shows the run reports a corrupt legend
+		h.mean = l.RunningMean
+	}
 	if err := h.read(); err != nil {
 		return nil, err
 	}

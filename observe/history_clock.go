@@ -56,6 +56,15 @@ func (c clock) at(t time.Time) float64 {
 	return max(0, ran).Seconds()
 }
 
+// Elapsed returns the time of the run at a moment, in seconds. It is negative before the start of the run.
+func (h *History) Elapsed(t time.Time) float64 {
+	c := clockOf(h.merger.Processes)
+	if t.Before(c.begin) {
+		return t.Sub(c.begin).Seconds()
+	}
+	return c.at(t)
+}
+
 // continues reports whether all times computed with the old clock remain valid.
 func (c clock) continues(old clock) bool {
 	n := len(old.pauses)

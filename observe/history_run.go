@@ -23,7 +23,7 @@ func (h *History) Run() Run {
 	r := h.summary(clock)
 	r.Scalars = h.scalars()
 	r.Epochs = h.epochs.list(clock, func(*epoch) bool { return true })
-	r.Steps = h.steps.columns(clock, r.State != training, func(*point) bool { return true })
+	r.Steps = h.steps.columns(clock, h.stepLosses(), r.State != training, func(*point) bool { return true })
 	r.Events = h.events.list(clock, func(*event) bool { return true })
 	return r
 }
@@ -38,7 +38,7 @@ func (h *History) changes() Run {
 	r := now.since(h.known)
 	h.clock, h.known = clock, now
 	r.Epochs = h.epochs.list(clock, func(e *epoch) bool { return take(&e.changed) })
-	r.Steps = h.steps.columns(clock, now.State != training, func(p *point) bool { return take(&p.changed) })
+	r.Steps = h.steps.columns(clock, h.stepLosses(), now.State != training, func(p *point) bool { return take(&p.changed) })
 	r.Events = h.events.list(clock, func(e *event) bool { return take(&e.changed) })
 	if len(r.Epochs) > 0 || r.Periods != nil {
 		r.Scalars = h.scalars()

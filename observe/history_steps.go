@@ -31,7 +31,9 @@ type point struct {
 	samples uint64
 	seconds float64
 	losses  float64
-	changed bool // since the last Poll
+	spanned uint64  // the steps that its records stand for, which are more than steps if they are rounds
+	final   float64 // the loss in the record of its last step
+	changed bool    // since the last Poll
 }
 
 // add adds a step, from 1, or a round of local steps, which counts as its last step. Each node that took part has a record of it.
@@ -49,12 +51,13 @@ func (c *curve) add(r *journal.Record, took time.Duration) {
 		c.first = r.Step
 	}
 	if r.Step > p.last {
-		p.last, p.at, p.world = r.Step, r.Time, r.World
+		p.last, p.at, p.world, p.final = r.Step, r.Time, r.World, number(r.Loss)
 	}
 	if r.Step > c.last {
 		c.last, c.world = r.Step, r.World
 	}
 	p.steps++
+	p.spanned += r.UpdateSteps()
 	p.samples += r.Samples
 	p.seconds += took.Seconds()
 	p.losses += number(r.Loss)
@@ -96,6 +99,7 @@ func (p point) join(next point) point {
 		return p
 	}
 	next.steps += p.steps
+	next.spanned += p.spanned
 	next.samples += p.samples
 	next.seconds += p.seconds
 	next.losses += p.losses
@@ -120,7 +124,8 @@ func (c *curve) order() {
 }
 
 // columns returns the points that wanted accepts. An incomplete point is omitted while the run is training.
-func (c *curve) columns(clock clock, resting bool, wanted func(*point) bool) *Steps {
+// losses has a value for each point.
+func (c *curve) columns(clock clock, losses []float64, resting bool, wanted func(*point) bool) *Steps {
 	s := &Steps{}
 	rates := c.rates()
 	for i := range c.points {
@@ -131,7 +136,7 @@ func (c *curve) columns(clock clock, resting bool, wanted func(*point) bool) *St
 		}
 		s.Step = append(s.Step, p.last)
 		s.At = append(s.At, clock.at(p.at))
-		s.Loss = append(s.Loss, train.Number(p.losses/float64(p.steps)))
+		s.Loss = append(s.Loss, train.Number(losses[i]))
 		s.Rate = append(s.Rate, rates[i])
 		s.World = append(s.World, p.world)
 	}

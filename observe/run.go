@@ -59,9 +59,9 @@ type Run struct {
 
 // Progress is the progress of a run. Times are in seconds since its start, excluding the pauses in which no node was running.
 type Progress struct {
-	Epoch  int     `json:"epoch"` // current epoch, starting at 1
-	Epochs int     `json:"epochs"`
-	Step   uint64  `json:"step"` // number of completed steps
+	Epoch  int     `json:"epoch"`  // current epoch, starting at 1
+	Epochs int     `json:"epochs"` // 0 if unknown, as is Steps
+	Step   uint64  `json:"step"`   // number of completed steps
 	Steps  uint64  `json:"steps"`
 	At     float64 `json:"at"`             // elapsed time
 	Left   float64 `json:"left,omitempty"` // estimated remaining time; 0 if unknown
@@ -99,6 +99,9 @@ type Steps struct {
 	Loss  []train.Number `json:"loss"`               // mean over the steps since the previous point
 	Rate  []float64      `json:"samples_per_second"` // per wall-clock time, over at least the last three seconds
 	World []int          `json:"world"`              // number of nodes in the step
+
+	// Values holds further columns like Loss, by the names in Run.Scalars. Only a client such as dlnode.torch has them.
+	Values map[string][]train.Number `json:"values,omitempty"`
 }
 
 // Event is something that happened in a run, such as a node failure or a checkpoint.

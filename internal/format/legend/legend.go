@@ -8,9 +8,11 @@ package legend
 import (
 	"errors"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/dlnode/dlnode/internal/rundir"
 	"github.com/dlnode/dlnode/internal/sys/files"
 )
 
@@ -30,7 +32,22 @@ type Legend struct {
 
 	// Layers replace those of the job. A traced step does not tell the layers of its model.
 	Layers []Layer `json:"layers,omitempty"`
+
+	// RunningMean is set if the loss that a step reports is the mean of its epoch so far, as in the logs of Keras.
+	RunningMean Weighting `json:"running_mean,omitempty"`
+
+	// Terms replace words of the live page that would be untrue of the run: "epoch", "validation" and "saved model".
+	Terms map[string]string `json:"terms,omitempty"`
 }
+
+// A Weighting says what has equal weights in a mean.
+type Weighting string
+
+// The values of Weighting.
+const (
+	OfSamples Weighting = "samples"
+	OfBatches Weighting = "batches"
+)
 
 // A Layer is a row of a model's summary, with the fields of observe.Layer.
 type Layer struct {
@@ -72,6 +89,14 @@ func Read(path string) (*Legend, error) {
 		return nil, errors.New(path + ": initial_epoch is out of range")
 	}
 	return l, err
+}
+
+// OfNode is like Read, for the directory of a run or of one of its nodes.
+func OfNode(node rundir.Dir) (*Legend, error) {
+	if strings.HasPrefix(filepath.Base(string(node)), rundir.NodePrefix) { // it belongs to a launch
+		node = rundir.Dir(filepath.Dir(string(node)))
+	}
+	return Read(node.Legend())
 }
 
 // For returns a copy of the legend with one Metric for each scalar, in their order. The function describes the scalars

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"path/filepath"
-	"strings"
 	"sync/atomic"
 
 	"github.com/dlnode/dlnode/internal/format/legend"
@@ -30,7 +28,7 @@ func describeRun(ctx context.Context, j *job.Job, dir string, log *slog.Logger, 
 			}
 			about := observe.Run{Job: j.Name, Layers: web.Layers(t.Model), Settings: settings, Given: j.Given()}
 			about.Tokens = t.Train.Info().Preprocess != nil && t.Train.Info().Preprocess.Windows != nil
-			if about.Legend, err = clientLegend(rundir.Dir(dir)); about.Legend == nil && err == nil {
+			if about.Legend, err = legend.OfNode(rundir.Dir(dir)); about.Legend == nil && err == nil {
 				about.Legend, err = legendOf(ctx, t)
 			}
 			if err != nil {
@@ -56,14 +54,6 @@ func ReadAbout(dir rundir.Dir) (observe.Run, error) {
 	given, legendErr := legend.Read(dir.Legend()) // nodes on other machines do not know it
 	about.Legend = cmp.Or(given, about.Legend)
 	return about, errors.Join(err, legendErr)
-}
-
-// clientLegend returns the legend that a client has stored for the run of a node, or nil.
-func clientLegend(node rundir.Dir) (*legend.Legend, error) {
-	if strings.HasPrefix(filepath.Base(string(node)), rundir.NodePrefix) { // it belongs to a launch
-		node = rundir.Dir(filepath.Dir(string(node)))
-	}
-	return legend.Read(node.Legend())
 }
 
 func readNodesAbout(dir rundir.Dir) (observe.Run, error) {
