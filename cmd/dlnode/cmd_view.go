@@ -14,6 +14,7 @@ import (
 
 	"github.com/dlnode/dlnode/cluster"
 	"github.com/dlnode/dlnode/internal/launch/access"
+	"github.com/dlnode/dlnode/internal/launch/logbook"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/launch/tuner"
 	"github.com/dlnode/dlnode/internal/observe/samples"
@@ -27,6 +28,8 @@ type viewCommand struct {
 	*Main
 	http   access.Page
 	access access.Credentials
+
+	program programFlags
 }
 
 func newViewCommand(m *Main) *cobra.Command {
@@ -35,14 +38,18 @@ func newViewCommand(m *Main) *cobra.Command {
 		Use:   "view RUN...",
 		Short: "Show runs or a search in a browser",
 		Long: "Serve a dashboard with the curves, nodes and results of one run, or of several overlaid, until\n" +
-			"Ctrl-C. Runs in progress are updated live. For a search (dlnode tune), it shows the trials.\n\n" +
+			"Ctrl-C. Runs in progress are updated live. For a search (dlnode tune), it shows the trials.\n" +
+			"For the dir= of a Python script, it shows each fit or cluster as one run.\n\n" +
 			runHelp,
-		RunE: untilCtrlC(cmd.run),
+		RunE: untilCtrlC(func(ctx context.Context, dirs []string) error {
+			return cmd.program.serve(ctx, m, func(ctx context.Context, _ *Main) error { return cmd.run(ctx, dirs) })
+		}),
 	}
 	m.addAccessFlags(c, &cmd.access)
 	c.Flags().StringVar(&cmd.http.Addr, "http", "", "`host:port` of the page (default a free port on loopback)")
 	c.Flags().StringVar(&cmd.http.Advertise, "advertise-http", "", advertiseHTTPUsage)
 	c.Flags().BoolVar(&cmd.access.Insecure, "insecure", false, "serve the page without a token and without TLS, unless a secret is given")
+	cmd.program.addLifeline(c.Flags())
 	return c
 }
 
@@ -87,7 +94,7 @@ func openViews(dirs []string, log *slog.Logger) (*web.Files, error) {
 	source := &web.Files{Log: log}
 	names := map[string]int{}
 	for _, dir := range dirs {
-		names[filepath.Base(filepath.Clean(dir))]++
+		names[dirName(dir)]++
 	}
 	for _, dir := range dirs {
 		search, err := tuner.OpenView(tuner.Dir(dir))
@@ -100,20 +107,43 @@ func openViews(dirs []string, log *slog.Logger) (*web.Files, error) {
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}
-		r, err := openRunView(dir, log)
-		if err != nil {
-			return nil, err
+		name := dirName(dir)
+		if names[name] > 1 {
+			name = dir
 		}
-		if names[filepath.Base(filepath.Clean(dir))] > 1 {
-			r.About.Name = dir
+		runs := logbook.RunsIn(rundir.Dir(dir))
+		for _, run := range runs {
+			r, err := openRunView(string(run), log)
+			if err != nil {
+				return nil, err
+			}
+			switch {
+			case len(runs) > 1:
+				r.About.Name = filepath.Join(name, filepath.Base(string(run)))
+			case len(dirs) > 1 || string(run) != dir: // otherwise a client may know a better name
+				r.About.Name = name
+			}
+			source.Runs = append(source.Runs, r)
 		}
-		source.Runs = append(source.Runs, r)
 	}
 	return source, nil
 }
 
-// openRunView opens a run directory.
+// dirName returns the last element of a directory's absolute path.
+func dirName(dir string) string {
+	if abs, err := filepath.Abs(dir); err == nil {
+		dir = abs
+	}
+	return filepath.Base(dir)
+}
+
+// openRunView opens a run directory, or the fit or cluster whose logbook it has.
 func openRunView(dir string, log *slog.Logger) (*web.File, error) {
+	if book, err := logbook.Open(rundir.Dir(dir)); err == nil {
+		return &web.File{ID: filepath.Clean(dir), Shown: book.Read}, nil
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, exit(codeData, fmt.Errorf("view: %w", err))
+	}
 	h, err := openHistory(dir)
 	if err != nil {
 		return nil, fmt.Errorf("view: %w", err)

@@ -9,7 +9,7 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/interrupt"
 )
 
-// programFlags are the flags with which another program runs train or launch.
+// programFlags are the flags with which another program runs train, launch or view.
 type programFlags struct {
 	events, lifeline bool
 }
@@ -17,6 +17,10 @@ type programFlags struct {
 func (f *programFlags) add(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.events, "events", false,
 		"print only JSON lines to standard output, with events, progress and the result; skip the scores and plots")
+	f.addLifeline(fl)
+}
+
+func (f *programFlags) addLifeline(fl *pflag.FlagSet) {
 	fl.BoolVar(&f.lifeline, "lifeline", false,
 		"treat the line 'stop' on standard input as Ctrl-C, and the end of that input as SIGTERM")
 }

@@ -16,6 +16,7 @@
 //	    curves.svg, curves.png  of a finished run
 //	    scores.json             of its final model
 //	    legend.json             from a client such as dlnode.keras: how the results are shown
+//	    logbook.jsonl           from such a client: the runs and the results of a whole fit, of which this is the first run
 //	    logs/node-1.log         standard error of each node of dlnode launch
 //	    .nodes/                 where the nodes of a shared run meet
 //	    node-1/                 the directory of each node of a launch or a shared run; a single node uses that of the run
@@ -71,6 +72,7 @@ const (
 	fetchLockName    = ".fetch-lock"
 	scoresName       = "scores.json"
 	legendName       = "legend.json"
+	logbookName      = "logbook.jsonl"
 	logsName         = "logs"
 	rendezvousName   = ".nodes"
 	aboutName        = "about.json"
@@ -88,7 +90,7 @@ const (
 func Names() []string {
 	return append(earlier(JournalName),
 		LockName, JobPointerName, jobCopyName, workDirName, rosterName, peersName, machinesName, CheckpointsName, scoresName, logsName, rendezvousName,
-		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName, fetchLockName, legendName,
+		JournalName, aboutName, pastName, SamplesName, cacheName, formerEventsName, fetchLockName, legendName, logbookName,
 	)
 }
 
@@ -120,6 +122,9 @@ func (d Dir) Scores() string { return d.path(scoresName) }
 
 // Legend returns the file in which a client says how the results of a run are shown.
 func (d Dir) Legend() string { return d.path(legendName) }
+
+// Logbook returns the file in which a client records the course of a fit or a cluster.
+func (d Dir) Logbook() string { return d.path(logbookName) }
 
 // Logs returns the directory of the nodes' logs.
 func (d Dir) Logs() string { return d.path(logsName) }

@@ -1,10 +1,13 @@
 package web
 
 import (
+	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 
 	"github.com/dlnode/dlnode/observe"
+	"github.com/dlnode/dlnode/train"
 )
 
 // line is the wire form of an observe.Update.
@@ -43,15 +46,15 @@ func changes(from, to observe.Update) (l line) {
 }
 
 // continues reports whether a reader can merge the changes between two Updates. It cannot if a run is gone or has lost
-// steps, since a reader removes nothing.
+// steps or epochs, since a reader removes nothing.
 func continues(from, to observe.Update) bool {
-	lastSteps := map[string]uint64{}
+	later := map[string]observe.Run{}
 	for _, r := range to.Runs {
-		lastSteps[r.ID] = lastStep(r)
+		later[r.ID] = r
 	}
 	return !slices.ContainsFunc(from.Runs, func(r observe.Run) bool {
-		last, isShown := lastSteps[r.ID]
-		return !isShown || last < lastStep(r)
+		now, isShown := later[r.ID]
+		return !isShown || lastStep(now) < lastStep(r) || len(now.Epochs) < len(r.Epochs)
 	})
 }
 
@@ -120,23 +123,28 @@ func newEpochs(from, to []observe.Epoch) (added []observe.Epoch) {
 	return added
 }
 
-// sameEpoch compares epochs without their values, which never change.
+// sameEpoch compares two epochs. A client may have amended what the nodes have reported.
 func sameEpoch(a, b observe.Epoch) bool {
-	return a.Number == b.Number && a.Step == b.Step && a.At == b.At && len(a.Values) == len(b.Values)
+	same := func(x, y train.Number) bool { return cmp.Compare(x, y) == 0 } // also if both are NaN
+	isSamePlace := a.Number == b.Number && a.Step == b.Step && a.At == b.At
+	return isSamePlace && same(a.LR, b.LR) && maps.EqualFunc(a.Values, b.Values, same)
 }
 
-// newSteps returns the points that are new, or whose time changed because a pause was detected. The reader keeps points that have
-// disappeared.
+// newSteps returns the points that are new, whose time changed because a pause was detected, or whose number of nodes
+// has arrived late. The reader keeps points that have disappeared.
 func newSteps(from, to *observe.Steps) *observe.Steps {
 	if from == nil || to == nil {
 		return to
 	}
 	added, i := &observe.Steps{}, 0
+	if to.Values != nil {
+		added.Values = map[string][]train.Number{}
+	}
 	for j, step := range to.Step {
 		for i < len(from.Step) && from.Step[i] < step {
 			i++
 		}
-		if i < len(from.Step) && from.Step[i] == step && from.At[i] == to.At[j] {
+		if i < len(from.Step) && from.Step[i] == step && from.At[i] == to.At[j] && from.World[i] == to.World[j] {
 			continue
 		}
 		added.Step = append(added.Step, step)
@@ -144,6 +152,9 @@ func newSteps(from, to *observe.Steps) *observe.Steps {
 		added.Loss = append(added.Loss, to.Loss[j])
 		added.Rate = append(added.Rate, to.Rate[j])
 		added.World = append(added.World, to.World[j])
+		for name, column := range to.Values {
+			added.Values[name] = append(added.Values[name], column[j])
+		}
 	}
 	if added.Step == nil {
 		return nil

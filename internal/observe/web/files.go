@@ -28,6 +28,9 @@ type File struct {
 	History History
 	Add     func(*observe.Run) error // adds data from other files; optional
 
+	// Shown replaces History for a run that its client describes. It returns the run as observe.Run.Shown does.
+	Shown func() (observe.Run, error)
+
 	run   observe.Run
 	first string // the fingerprint of the first run that was read
 }
@@ -38,9 +41,7 @@ func (f *Files) Knows(string) bool { return false }
 // Read implements Source.
 func (f *Files) Read(context.Context) (u observe.Update) {
 	for _, r := range f.Runs {
-		f.warn(r.read())
-		f.warn(addScores(&r.run, r.Dir))
-		u.Runs = append(u.Runs, r.aged().Shown())
+		u.Runs = append(u.Runs, f.shown(r))
 	}
 	if f.Search != nil {
 		s, err := f.Search()
@@ -51,6 +52,19 @@ func (f *Files) Read(context.Context) (u observe.Update) {
 		u.Search = f.search
 	}
 	return u
+}
+
+// shown reads a run, as far as it can.
+func (f *Files) shown(r *File) observe.Run {
+	if r.Shown != nil {
+		run, err := r.Shown()
+		f.warn(err)
+		run.ID, run.Name = r.id(run), cmp.Or(r.About.Name, run.Name)
+		return run
+	}
+	f.warn(r.read())
+	f.warn(addScores(&r.run, r.Dir))
+	return r.aged().Shown()
 }
 
 // warn logs an error once.
