@@ -54,7 +54,7 @@ func TestALogOfAThousandValuesGetsFewPanelsAndColumns(t *testing.T) {
 	p.wantTexts("#omitted:not([hidden]) span", "982")
 	p.wantTexts(".epochs thead th:nth-child(n + 4):nth-child(-n + 6)",
 		"training loss|training mae|training histogram[0]")
-	p.wantTexts(".epochs thead th:nth-child(n + 23)", "training histogram[17]|learning rate")
+	p.wantTexts(".epochs thead th:nth-child(n + 23)", "training histogram[17]")
 	p.complaints()
 }
 

@@ -3,10 +3,22 @@ import { byId, h, write } from './dom.js';
 import { percent } from './format.js';
 import { remember, recall } from './memory.js';
 
-export const options = { by: recall('by') ?? 'epoch', log: recall('log') ?? false, smoothing: recall('smoothing') ?? 0 };
+// options.by is the x axis that is drawn. It is options.wanted if the runs allow that.
+export const options = {
+  wanted: recall('by') ?? 'epoch',
+  by: 'epoch',
+  log: recall('log') ?? false,
+  smoothing: recall('smoothing') ?? 0,
+};
+
+// useAxis sets the x axis that is drawn, and shows it in the controls.
+export function useAxis(by) {
+  options.by = by;
+  byId('by-' + by).previousSibling.checked = true;
+}
 
 function choose(name, value) {
-  options[name] = value;
+  options[name === 'by' ? 'wanted' : name] = value;
   remember(name, value);
 }
 
@@ -20,7 +32,7 @@ export function startChoices(changed) {
     h(
       'label',
       {},
-      h('input', { type: 'radio', name: 'axis', value: by, checked: options.by === by, onchange: () => set('by', by) }),
+      h('input', { type: 'radio', name: 'axis', value: by, checked: options.wanted === by, onchange: () => set('by', by) }),
       h('span', { id: 'by-' + by }, by),
     ),
   );

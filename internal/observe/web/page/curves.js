@@ -4,7 +4,7 @@ import { multiples, roundUp, timeStep } from './scale.js';
 import { ascending, nearest } from './reduce.js';
 import { value, metric, si, clock, duration, integer, title } from './format.js';
 import { isMinor, isLoss, isChange, signOf } from './events.js';
-import { placeOf, shownScalars } from './data.js';
+import { columnOf, placeOf, shownScalars } from './data.js';
 import { periodAt, periodText } from './periods.js';
 
 const few = 8; // maximum number of runs for which all curves are drawn
@@ -13,6 +13,12 @@ const calm = 0.003; // minimum smoothing of per-step curves, as a fraction of th
 
 // spanOf returns the smoothing window as a fraction of the axis. The cube gives finer control over small windows.
 const spanOf = ({ smoothing }) => smoothing ** 3 / 12;
+
+// possibleAxis returns the chosen x axis, or that of steps while a run cannot know how long its first epoch is.
+export function possibleAxis(runs, by) {
+  const lacksEpochs = (run) => run.steps.step.length > 0 && !run.stepsPerEpoch() && !run.periods;
+  return by === 'epoch' && runs.some(lacksEpochs) ? 'step' : by;
+}
 
 // axisOf returns how a run's steps and epochs are placed on the chosen x axis.
 function axisOf(run, by) {
@@ -36,7 +42,7 @@ export function pointAt(run, x, options) {
 
 // pointText names an epoch or a scored period.
 export function pointText(run, point) {
-  if (!run.periods) return `epoch ${point.epoch}`;
+  if (!run.periods) return `${run.term('epoch')} ${point.epoch}`;
   const period = point.period ?? run.periods.earlier + point.epoch;
   return Number.isNaN(period) ? 'last periods' : `period ${period}`;
 }
@@ -56,11 +62,12 @@ function linesOf(run, scalar, options, look, many) {
     style: { smoothing: spanOf(options), opacity: look.opacity, width: look.width, mark: look.mark, ...style },
   });
   const lines = [];
-  const hasSteps = scalar === 'loss' && run.steps.step.length > 0;
-  if (hasSteps) lines.push({ ...column(run, options, 'loss', stepStyle(run, look, many)), name: 'step' });
+  const hasSteps = run.steps[columnOf(scalar)]?.length > 0;
+  if (hasSteps) lines.push({ ...column(run, options, columnOf(scalar), stepStyle(run, look, many)), name: 'step' });
   const isValidated = !!run.periods || [...base, ...run.epochs].some((e) => 'val_' + scalar in e.values);
   const validated = run.periods ? scoredPeriods(run, placed, options) : [...base, ...placed];
-  if (!many || !(hasSteps || isValidated)) lines.push(epochs(placed, scalar, { colour: look.colour }));
+  const isOnlyValidated = isValidated && !run.periods && !run.epochs.some((e) => scalar in e.values);
+  if (!isOnlyValidated && (!many || !(hasSteps || isValidated))) lines.push(epochs(placed, scalar, { colour: look.colour }));
   if (isValidated && !(many && hasSteps))
     lines.push(epochs(validated, 'val_' + scalar, { colour: look.second, dash: [5, 4] }));
   return lines;
@@ -114,7 +121,7 @@ export function figureOf(runs, options, look, chosen) {
     yTitle: title(s, chosen),
     height: tall[i ? 1 : 0],
     log: options.log && runs.some((r) => r.metric(s).better === 'lower'), // it would distort scores between 0 and 1
-    empty: `after the first ${chosen.periods ? 'period' : 'epoch'}`,
+    empty: `after the first ${chosen.periods ? 'period' : chosen.term('epoch')}`,
     lines: ordered.flatMap((r) => linesOf(r, s, options, look(r), many)),
   }));
   const measured = (many ? [chosen] : runs).filter((r) => r.steps.step.length);
@@ -147,7 +154,7 @@ export function figureOf(runs, options, look, chosen) {
   }
   const marks = marksOf(chosen, options);
   const stops = ascending([...stopsOf(runs, options), ...marks.filter((m) => m.line).map((m) => m.x)]);
-  const xTitle = options.by === 'time' ? 'training time' : options.by;
+  const xTitle = options.by === 'time' ? 'training time' : chosen.term(options.by);
   const figure = { panels, by: options.by, xTitle, ...rangeOfRuns(runs, options), marks, stops, omitted };
   return byPeriod(runs, options) ? { ...figure, ...periodAxis(runs, figure.hi) } : figure;
 }
@@ -221,7 +228,7 @@ export function placeText(x, run, { by }, marks, near) {
   if (byPeriod([run], { by })) parts.push(periodText(run, Math.max(1, Math.round(x))));
   else if (i >= 0) {
     if (run.periods) parts.push(periodText(run, Math.ceil(run.steps.epoch[i])));
-    else if (perEpoch) parts.push(`epoch ${run.steps.epoch[i].toFixed(1)}`);
+    else if (perEpoch) parts.push(`${run.term('epoch')} ${run.steps.epoch[i].toFixed(1)}`);
     parts.push(`step ${integer(run.steps.step[i])}`, clock(run.steps.at[i]));
   } else parts.push(by === 'time' ? duration(x) : `${by} ${Math.round(x)}`);
   const distance = (m) => Math.abs(m.x - x);
@@ -233,7 +240,7 @@ export function placeText(x, run, { by }, marks, near) {
 }
 
 const names = { step: 'steps', samples_per_second: '', world: '' };
-const validationName = (run) => (run.periods ? 'progressive validation' : 'validation');
+const validationName = (run) => (run.periods ? 'progressive validation' : run.term('validation'));
 const nameOf = (line) => names[line.name] ?? (line.name.startsWith('val_') ? validationName(line.run) : 'training');
 const formats = { samples_per_second: si, world: String, step: value };
 const textOf = (line, y) => formats[line.name]?.(y) ?? metric(line.name, y);
@@ -248,7 +255,7 @@ export function writeKey(panel, x, single) {
     panel.key,
     lines,
     (l) => l.name,
-    (l) => h('span', { class: 'item ' + l.name }, nameOf(l) && [sample(l, single), nameOf(l)], h('b'), h('small')),
+    (l) => h('span', { class: l.name === 'step' ? 'item step' : 'item' }, nameOf(l) && [sample(l, single), nameOf(l)], h('b'), h('small')),
     (e, l) => {
       const at = single && valueAt(l, x);
       write(e.querySelector('b'), at ? textOf(l, at.y) : '');

@@ -3,6 +3,9 @@
 // Columns of the curves within epochs, by their names in the stream.
 const columns = ['step', 'at', 'loss', 'samples_per_second', 'world'];
 
+// columnOf returns the name of the column that has a scalar for each step. Most runs have only that of the loss.
+export const columnOf = (scalar) => (scalar === 'loss' ? scalar : 'values.' + scalar);
+
 // placeOf returns the position of a step among the epochs, or the periods: number n is learned from n − 1 to n.
 // Those that have not ended are assumed to have equal lengths.
 export function placeOf(run, step) {
@@ -81,6 +84,11 @@ class Run {
     return this.legend?.metrics?.find((m) => m.name === plainName(name)) ?? {};
   }
 
+  // term returns the run's own word for one of the page, such as "call" for "epoch".
+  term(word) {
+    return this.legend?.terms?.[word] ?? word;
+  }
+
   // initialEpoch returns the number of epochs before the first one of the run.
   initialEpoch() {
     return this.legend?.initial_epoch ?? 0;
@@ -108,14 +116,18 @@ class Run {
 
   takeEpochs(epochs) {
     const all = new Map(this.epochs.map((e) => [e.epoch, e]));
-    for (const e of epochs) all.set(e.epoch, { ...e, values: numbers(e.values) });
+    for (const e of epochs) all.set(e.epoch, { ...e, values: numbers(e.values), learning_rate: number(e.learning_rate) });
     this.epochs = [...all.values()].sort((a, b) => a.epoch - b.epoch);
   }
 
-  takeSteps(steps) {
+  takeSteps({ values = {}, ...steps }) {
     const have = this.steps.step;
+    for (const [scalar, column] of Object.entries(values)) {
+      steps[columnOf(scalar)] = column;
+      this.steps[columnOf(scalar)] ??= have.map(() => NaN);
+    }
     const isNew = !have.length || steps.step[0] > have[have.length - 1];
-    if (isNew) for (const c of columns) for (const x of steps[c]) this.steps[c].push(number(x));
+    if (isNew) steps.step.forEach((_, i) => appendStep(this.steps, steps, i));
     else this.steps = mergeSteps(this.steps, steps);
   }
 
@@ -189,7 +201,8 @@ class Run {
   }
 }
 
-const alike = (a, b) => a.kind === b.kind && a.parameters === b.parameters && a.frozen === b.frozen && `${a.shape}` === `${b.shape}`;
+// alike reports whether two layers differ at most in their names.
+export const alike = (a, b) => a.kind === b.kind && a.parameters === b.parameters && a.frozen === b.frozen && `${a.shape}` === `${b.shape}`;
 
 // folded divides layers into blocks that occur some times in a row. It folds a block if that hides at least three layers.
 export function folded(layers) {
@@ -208,12 +221,14 @@ export function folded(layers) {
   return groups;
 }
 
+function appendStep(steps, from, i) {
+  for (const name in steps) steps[name].push(number(from[name]?.[i]));
+}
+
 // mergeSteps merges two sorted lists of steps. If both contain a step, the new one wins.
 function mergeSteps(old, add) {
-  const merged = Object.fromEntries(columns.map((c) => [c, []]));
-  const append = (from, i) => {
-    for (const c of columns) merged[c].push(number(from[c][i]));
-  };
+  const merged = Object.fromEntries(Object.keys(old).map((c) => [c, []]));
+  const append = (from, i) => appendStep(merged, from, i);
   let i = 0;
   for (let j = 0; j < add.step.length; j++) {
     for (; i < old.step.length && old.step[i] < add.step[j]; i++) append(old, i);

@@ -23,7 +23,8 @@ function validationOf(run, epoch) {
   const names = [...new Set(['val_loss', ...Object.keys(run.base)])];
   const format = columnFormat(names.flatMap((n) => [run.base[n], epoch?.values[n]]));
   const rows = names.map((n) => row(title(n, run), metric(n, run.base[n], format), h('b', {}, metric(n, epoch?.values[n], format))));
-  return h('div', {}, table(['Validation set', 'Before training', `After epoch ${epoch?.epoch ?? 1}`], rows));
+  const after = `After ${run.term('epoch')} ${epoch?.epoch ?? 1}`;
+  return h('div', {}, table([`${capital(run.term('validation'))} set`, 'Before training', after], rows));
 }
 
 // shownScores returns the scores of a scorecard.Card by which the model is judged.

@@ -17,7 +17,7 @@ export function showEpochs(shown, isOneOfSeveral) {
     );
     byId('curves').append(box);
   }
-  write(box.firstChild, `Metrics per ${run.periods ? 'period' : 'epoch'}${isOneOfSeveral ? ` of ${run.name}` : ''}`);
+  write(box.firstChild, `Metrics per ${run.periods ? 'period' : run.term('epoch')}${isOneOfSeveral ? ` of ${run.name}` : ''}`);
   show(box, (run.periods?.scored ?? run.epochs).length > 0);
   fill();
 }
@@ -31,10 +31,13 @@ function epochTable() {
   const { scalars } = shownScalars([run]);
   const names = [...scalars, ...scalars.map((n) => 'val_' + n)].filter((n) => hasValue(run.epochs, n));
   const formats = names.map((n) => columnFormat(run.epochs.map((e) => e.values[n])));
-  const rate = columnFormat(run.epochs.map((e) => e.learning_rate));
+  const rates = run.epochs.map((e) => e.learning_rate).filter(Number.isFinite);
+  const format = columnFormat(rates);
+  const rate = (e) => (rates.length ? [format(Number.isFinite(e.learning_rate) ? e.learning_rate : null)] : []);
   const values = (e) => names.map((n, i) => metric(n, e.values[n], formats[i]));
-  const cells = (e) => [e.epoch, integer(e.step), clock(e.at), ...values(e), rate(e.learning_rate)];
-  const head = ['epoch', 'step', 'time', ...names.map((n) => valueTitle(n, run)), 'learning rate'];
+  const cells = (e) => [e.epoch, integer(e.step), clock(e.at), ...values(e), ...rate(e)];
+  const head = [run.term('epoch'), 'step', 'time', ...names.map((n) => valueTitle(n, run))];
+  if (rates.length) head.push('learning rate');
   return { head, rows: run.epochs.map(cells) };
 }
 

@@ -13,6 +13,8 @@ export function showLayers(run) {
   drawn.layers = run.layers;
   const total = layers.reduce((sum, l) => sum + l.parameters, 0);
   const most = Math.max(1, ...layers.map((l) => l.parameters));
+  const hasShapes = layers.some((l) => l.shape?.length);
+  const head = ['Layer', hasShapes && 'Output shape', 'Parameters'].filter(Boolean);
   place.replaceChildren(
     h(
       'div',
@@ -32,15 +34,15 @@ export function showLayers(run) {
           h(
             'tr',
             {},
-            ['Layer', 'Output shape', 'Parameters'].map((t) => h('th', { scope: 'col' }, t)),
+            head.map((t) => h('th', { scope: 'col' }, t)),
           ),
         ),
         h(
           'tbody',
           {},
           folded(layers).flatMap(({ block, times }) => [
-            times > 1 && h('tr', { class: 'times' }, h('td', { colspan: 3 }, `${times} × ${block.length > 1 ? `these ${block.length} layers` : 'this layer'}:`)),
-            ...block.map((l) => layerRow(l, most, times > 1)),
+            times > 1 && h('tr', { class: 'times' }, h('td', { colspan: head.length }, `${times} × ${block.length > 1 ? `these ${block.length} layers` : 'this layer'}:`)),
+            ...block.map((l) => layerRow(l, most, times > 1, hasShapes)),
           ]),
         ),
       ),
@@ -48,14 +50,14 @@ export function showLayers(run) {
   );
 }
 
-function layerRow(l, most, isRepeated) {
+function layerRow(l, most, isRepeated, hasShapes) {
   const name = l.name.startsWith(l.kind) ? '' : l.name;
   const notes = [name, l.frozen && 'frozen', l.inputs?.length && `inputs: ${l.inputs.join(', ')}`].filter(Boolean).join(' · ');
   return h(
     'tr',
     { class: isRepeated && 'repeated' },
     h('th', { scope: 'row' }, l.kind, notes && h('small', {}, notes)),
-    h('td', {}, l.shape.join(' × ')),
+    hasShapes && h('td', {}, l.shape?.join(' × ')),
     h(
       'td',
       { class: 'weight' },

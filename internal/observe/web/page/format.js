@@ -68,7 +68,9 @@ export const capital = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 // title turns the name of a scalar into words: val_top_k_accuracy. The accuracy of a language model is that of its tokens.
 export const title = (scalar, run) =>
-  (run?.tokens ? scalar.replace(/accuracy$/, 'token_accuracy') : scalar).replace(/^val_/, 'validation ').replaceAll('_', ' ');
+  (run?.tokens ? scalar.replace(/accuracy$/, 'token_accuracy') : scalar)
+    .replace(/^val_/, () => `${run?.term('validation') ?? 'validation'} `)
+    .replaceAll('_', ' ');
 
 // valueTitle is like title for the name of a value, and always says its set: training loss, validation loss.
 export const valueTitle = (name, run) => (name.startsWith('val_') ? '' : 'training ') + title(name, run);

@@ -2,6 +2,7 @@
 import { byId, h, write, show, list } from './dom.js';
 import { si, percent, millis } from './format.js';
 import { isFinished } from './data.js';
+import { isActive } from './state.js';
 
 const parts = [
   ['compute', 'compute', (p) => p.compute - p.data],
@@ -14,8 +15,7 @@ export function showNodes(run) {
   const place = byId('nodes');
   const { summary = '', advice = '' } = run.speedup ?? {};
   const nodes = nodesOf(run);
-  const hasGPU = nodes.some(gpuOf);
-  show(place, hasGPU || (!run.isAlone() && (!!summary || nodes.length > 0)));
+  show(place, !!summary || nodes.length > 0);
   if (!place.firstChild) build(place);
   const [head, rows, key, speedup, hint] = place.children;
   for (const title of head.querySelectorAll('span')) show(title, nodes.some((n) => n.rank >= 0));
@@ -35,9 +35,9 @@ function nodesOf(run) {
   const isLost = (n) => n.role === 'lost';
   const byName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
   const nodes = [...run.nodes].sort((a, b) => isLost(a) - isLost(b) || byName(a, b));
-  if (isFinished(run)) return nodes.filter(isLost);
-  if (run.state !== 'unreachable') return nodes;
-  return nodes.map((n) => (isLost(n) ? n : { name: n.name, zone: n.zone, role: 'unreachable', rank: -1 }));
+  if (isActive(run)) return nodes;
+  const role = isFinished(run) ? '' : 'unreachable';
+  return nodes.map((n) => (isLost(n) ? n : { name: n.name, zone: n.zone, role, rank: -1 }));
 }
 
 // gpuOf describes the GPU of a node, if it has one.

@@ -1,7 +1,7 @@
 // The page header: the progress of the run and the metrics of its model.
 import { byId, h, write, show, list } from './dom.js';
 import { value, metric, si, duration, integer, percent, title, valueTitle, capital, plural } from './format.js';
-import { isFinished, number } from './data.js';
+import { columnOf, isFinished, number, plainName } from './data.js';
 import { scoreFormat } from './effect.js';
 import { epochText, finalText } from './periods.js';
 import { bestFigures, bestOf, leadingValues } from './ranking.js';
@@ -60,6 +60,7 @@ function showBar(bar, runs) {
   const sum = (of) => runs.reduce((n, r) => n + of(r), 0);
   const steps = sum((r) => r.progress?.steps ?? 0);
   const isOver = runs.every(isFinished);
+  show(bar, steps > 0 || isOver);
   const done = isOver && runs.length > 1 ? 1 : steps ? sum((r) => r.done()) / steps : 0;
   bar.firstChild.style.transform = `scaleX(${done})`;
   bar.setAttribute('aria-valuenow', Math.round(100 * done));
@@ -77,11 +78,11 @@ const subtitle = (run) => stateText(run) + (run.positive_class ? `  ·  positive
 
 function placeText(run, p) {
   if (run.state === 'finished') {
-    const epochs = run.periods ? `up to ${epochText(run, p.epoch)}` : plural(run.epochs.length || p.epoch, 'epoch');
+    const epochs = run.periods ? `up to ${epochText(run, p.epoch)}` : plural(run.epochs.length || p.epoch, run.term('epoch'));
     return `${epochs}, ${plural(p.step, 'step')}`;
   }
-  const epoch = run.periods ? epochText(run, p.epoch) : `epoch ${p.epoch} of ${p.epochs}`;
-  return `${epoch}, step ${integer(p.step)} of ${integer(p.steps)}`;
+  const epoch = epochText(run, p.epoch) + (p.epochs && !run.periods ? ` of ${p.epochs}` : '');
+  return `${epoch}, step ${integer(p.step)}${p.steps ? ` of ${integer(p.steps)}` : ''}`;
 }
 
 export function stateText(run) {
@@ -103,19 +104,21 @@ function figuresOf(run) {
     const note = finalText(run);
     figures.push(...leadingValues([run]).map((s) => modelFigure(s, note)));
   } else if (model) {
-    const scalars = leadingValues([run]);
-    const ended = scalars[0].startsWith('val_') ? 'saved model, ' : 'in training, ';
-    const which = run.state === 'finished' ? ended : model === run.epochs.at(-1) ? '' : 'best model, ';
-    for (const s of scalars) figures.push(modelFigure(s, `${which}epoch\u00a0${model.epoch}`));
+    const scalars = leadingValues([run]).map((s) => (s in model.values ? s : plainName(s)));
+    const ended = (s) => (s.startsWith('val_') ? `${run.term('saved model')}, ` : 'in training, ');
+    const which = (s) => (run.state === 'finished' ? ended(s) : model === run.epochs.at(-1) ? '' : 'best model, ');
+    const epoch = epochText(run, model.epoch).replace(' ', '\u00a0');
+    for (const s of scalars.filter((s) => s in model.values)) figures.push(modelFigure(s, which(s) + epoch));
     const [main] = scalars;
     const { better } = run.metric(main);
     const top = bestOf(run.epochs, better, (e) => (e.within_round ? NaN : e.values[main]));
     if (top.length && !top.includes(model)) {
       const name = `${better === 'lower' ? 'lowest' : 'highest'} ${valueTitle(main, run)}`;
-      figures.push({ name, value: value(top[0].values[main]), note: `epoch ${top[0].epoch}` });
+      figures.push({ name, value: value(top[0].values[main]), note: epochText(run, top[0].epoch) });
     }
-  } else if (run.steps.loss.length) {
-    figures.push({ name: 'training loss', value: value(run.steps.loss.at(-1)), note: 'last step' });
+  } else {
+    for (const s of run.scalars.filter((s) => run.steps[columnOf(s)]?.length).slice(0, leadingScores))
+      figures.push({ name: valueTitle(s, run), value: value(run.steps[columnOf(s)].at(-1)), note: 'last step' });
   }
   const { comparisons: main = [], probabilities = [] } = run.result?.assessment ?? {};
   const isRepeated = (c) => probabilities.length > 0 && c.metric.endsWith('auc');
@@ -144,8 +147,10 @@ function comparisonFigures(run, c, shown) {
 function progressFigures(run, p) {
   if (!isActive(run)) return [{ name: 'training time', value: duration(p.at) }];
   const since = run.state === 'waiting' ? 0 : Math.min(heartbeat, (performance.now() - run.heardAt) / 1000);
+  const elapsed = duration(Math.floor(p.at + since));
+  const remaining = { name: 'time remaining', value: p.left ? duration(p.left) : '–', note: `${elapsed} elapsed` };
   return [
-    { name: 'time remaining', value: p.left ? duration(p.left) : '–', note: `${duration(Math.floor(p.at + since))} elapsed` },
+    p.steps ? remaining : { name: 'elapsed', value: elapsed },
     { name: 'samples per second', value: p.samples_per_second ? si(p.samples_per_second) : '–' },
     ...(run.isAlone() ? [] : [{ name: p.world === 1 ? 'node' : 'nodes', value: p.world }]),
   ];

@@ -15,7 +15,7 @@ export function periodText(run, n) {
 
 // epochText names an epoch, or its period.
 export const epochText = (run, epoch) =>
-  run.periods ? periodText(run, run.periods.earlier + epoch) : `epoch ${epoch}`;
+  run.periods ? periodText(run, run.periods.earlier + epoch) : `${run.term('epoch')} ${epoch}`;
 
 // finalText says which periods give the final scores.
 export function finalText(run) {

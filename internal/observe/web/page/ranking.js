@@ -29,7 +29,9 @@ function mainMetric(runs) {
 // leadingValues returns the names of the main metric and of the loss, on the validation set if a run has one.
 export function leadingValues(runs) {
   const prefix = runs.some((r) => r.isValidated()) ? 'val_' : '';
-  return [...new Set([mainMetric(runs), 'loss'])].map((name) => prefix + name);
+  const main = mainMetric(runs);
+  const names = runs.some((r) => r.scalars.includes('loss')) ? [main, 'loss'] : [main];
+  return [...new Set(names)].map((name) => prefix + name);
 }
 
 // comparedValues adds the leading values of each run that has none of the main metric's.
@@ -84,4 +86,4 @@ export function bestFigures(runs) {
   });
 }
 
-const modelText = (run) => (run.periods ? 'last periods' : `epoch ${run.modelEpoch().epoch}`);
+const modelText = (run) => (run.periods ? 'last periods' : `${run.term('epoch')} ${run.modelEpoch().epoch}`);

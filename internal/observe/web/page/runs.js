@@ -7,6 +7,7 @@ import { options } from './choices.js';
 import { pointAt, pointText, valueAt } from './curves.js';
 import { comparedValues, leadingValues, resultOf, samplesOf, standing } from './ranking.js';
 import { isFinished } from './data.js';
+import { modelColumns } from './models.js';
 import { stateOf } from './state.js';
 import { sortable } from './table.js';
 
@@ -104,6 +105,7 @@ export function writeValues(runs, x) {
   if (place.hidden) return;
   const names = leadingValues(runs);
   const [, ...heads] = place.firstChild.children;
+  place.classList.toggle('one-value', names.length < 2);
   heads.forEach((head, i) => write(head, names[i] ? valueTitle(names[i], runs[0]) : ''));
   runs.forEach((run, i) => {
     const row = place.lastChild.children[i];
@@ -120,6 +122,7 @@ export function writeTips(panels, x, isLeft) {
   for (const panel of panels.values()) {
     const points = x == null || panel.spec.fromZero ? [] : pointsAt(panel.spec, x);
     panel.tip.classList.toggle('left', isLeft);
+    if (points.length) panel.tip.style.top = `${panel.canvas.offsetTop + 4}px`; // below the title, which may wrap
     list(
       panel.tip,
       points.slice(0, colours),
@@ -134,7 +137,7 @@ export function writeTips(panels, x, isLeft) {
 }
 
 function tipText({ line, point }) {
-  const set = line.name.startsWith('val_') ? 'validation' : 'training';
+  const set = line.name.startsWith('val_') ? line.run.term('validation') : 'training';
   return `${line.run.name}, ${set}, ${point ? pointText(line.run, point) : 'step'}`;
 }
 
@@ -150,7 +153,7 @@ function pointsAt(spec, x) {
 export function showComparison(runs) {
   const place = byId('comparison');
   show(place, runs.length > 1);
-  const facts = [chosenRun(runs).id, ...runs.map((r) => [r.epochs.length, stateOf(r), r.modelEpoch()?.epoch])].join();
+  const facts = [chosenRun(runs).id, ...runs.map((r) => [r.epochs.length, r.layers?.length, stateOf(r), r.modelEpoch()?.epoch])].join();
   if (runs.length < 2 || facts === compared) return;
   compared = facts;
   if (!place.firstChild) place.append(h('h2', { id: 'comparison-title' }, 'Comparison'), table.element, h('div'));
@@ -159,10 +162,11 @@ export function showComparison(runs) {
       { name: 'run', of: (r) => r.name || r.id, head: true },
       { name: 'state', of: (r) => capital(stateOf(r)) },
       ...comparedValues(runs).flatMap((name) => valueColumns(runs, name)),
-      { name: 'model from epoch', of: (r) => r.modelEpoch()?.epoch },
+      { name: `model from ${runs[0].term('epoch')}`, of: (r) => r.modelEpoch()?.epoch },
       { name: 'last period', of: (r) => r.periods?.scored.at(-1)?.period },
       ...samplesColumns(runs),
       { name: 'time', of: (r) => (isFinished(r) ? r.progress?.at : r.epochs[r.epochs.length - 1]?.at), text: duration },
+      ...modelColumns(runs),
       ...differing(runs).map((name) => ({ name, of: (r) => r.settings?.[name], text: setting })),
     ],
     runs,

@@ -15,7 +15,7 @@ export async function follow(store, changed, connected) {
       const failsOver = isFirst && isSameCluster(store, update); // this node may lack some of the history
       if (update.reset && !failsOver) Object.assign(store, new Store());
       store.take(update);
-      connected('live');
+      connected(store.isOver() ? 'over' : 'live');
       changed();
     });
     const refused = isDenied && page === own; // the port of another node may belong to another run by now

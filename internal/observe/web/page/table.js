@@ -67,4 +67,5 @@ export function sortable({ choose, pointed = () => {}, by = null, down = false }
 function writeCell(cell, column, x, isNumeric) {
   write(cell.firstElementChild ?? cell, x == null ? '–' : column.text ? column.text(x) : x);
   cell.classList.toggle('number', isNumeric);
+  cell.dataset.column = column.name; // on a phone, each cell shows it
 }
