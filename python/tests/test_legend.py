@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 from common import fit, floats, regression, stack
 from dlnode._run import _job_file
+from dlnode.keras._runs import _legend
 from keras import layers, metrics
 
 pytestmark = pytest.mark.traced  # `legend_of` checks the way of each fit
@@ -38,7 +39,7 @@ def test_a_metric_has_one_name_however_it_is_spelled_and_trained(tmp_path):
     parts = layers.Dense(2), Sine(), layers.Dense(1, "sigmoid")
     traced = stack((3,), *parts, loss=keras.losses.BinaryCrossentropy(), metrics=named)
     first = legend_of(tmp_path / "a", translated, x, y, validation_split=0.25)
-    second = legend_of(tmp_path / "b", traced, x + 1, y, validation_split=0.25, is_traced=True)
+    second = legend_of(tmp_path / "b", traced, x, y, validation_split=0.25, is_traced=True)
     assert described(first) == described(second)
     assert {name: better for name, (better, _) in described(first).items()} == {
         "loss": "lower",
@@ -106,5 +107,69 @@ def test_the_legend_has_the_initial_epoch_and_tells_data_apart(tmp_path):
     first = legend_of(tmp_path / "a", model, x, y, initial_epoch=3, epochs=5)
     assert (first["initial_epoch"], first["settings"]) == (3, {"initial_epoch": 3, "epochs": 5})
     assert legend_of(tmp_path / "b", model, x, y + 1)["set"] != first["set"]
+    assert legend_of(tmp_path / "d", model, x + 1, y)["set"] != first["set"]
     batches = ((x, y) for _ in range(2))
     assert legend_of(tmp_path / "c", model, batches)["set"] == ""
+
+
+def test_losses_of_one_name_differ_by_their_constants():
+    def closure(scale):
+        def loss(y_true, y_pred):
+            return scale * keras.ops.square(y_true - y_pred)
+
+        return stack((3,), layers.Dense(1), loss=loss)
+
+    class Weighted(keras.Loss):
+        def __init__(self, scale):
+            super().__init__()
+            self.scales = np.array([1.0, scale])
+
+        def call(self, y_true, y_pred):
+            return self.scales * keras.ops.square(y_true - y_pred)
+
+    class Penalty(layers.Layer):
+        def __init__(self, scale):
+            super().__init__()
+            self.scale = scale
+
+        def call(self, x):
+            self.add_loss(self.scale * keras.ops.sum(x))
+            return x
+
+    class Own(keras.Sequential):
+        def compute_loss(self, x=None, y=None, y_pred=None, sample_weight=None, training=True):
+            return self.scale * keras.ops.mean(keras.ops.square(y - y_pred))
+
+    def own(scale):
+        model = Own([keras.Input((3,)), layers.Dense(1)])
+        model.scale = scale
+        model.compile("sgd")
+        return model
+
+    def definition(model):
+        x, y = floats(4, 3), floats(4, 2)
+        model.compute_loss(x, y, keras.ops.convert_to_tensor(y))  # Keras builds its losses
+        return _legend._describe_logs(model, {"loss"}, "train_step")["loss"].definition
+
+    def weighted(scale):
+        return stack((3,), layers.Dense(2), loss=Weighted(scale))
+
+    for model_with in closure, weighted, own, lambda scale: stack((3,), layers.Dense(2), Penalty(scale)):
+        assert definition(model_with(2.0)) == definition(model_with(2.0)) != definition(model_with(3.0))
+
+
+@pytest.mark.skipif(keras.backend.backend() != "jax", reason="the step has the form for JAX")
+@pytest.mark.parametrize("is_averaged", [False, True])
+def test_the_loss_of_a_custom_step_is_a_running_mean_only_if_a_metric_gives_it(tmp_path, is_averaged):
+    class Own(keras.Sequential):
+        def train_step(self, state, data):
+            *unchanged, (total, count, *others) = state
+            loss = keras.ops.mean(keras.ops.square(data[0][:, :1] * state[0][1] - data[1]))
+            total, count = total + loss, count + 1
+            logs = {"loss": total / count if is_averaged else loss, "batch_loss": loss}
+            return logs, (*unchanged, [total, count, *others])
+
+    model = Own([keras.Input((3,)), layers.Dense(1)])
+    model.compile("sgd", "mse")
+    legend = legend_of(tmp_path, model, floats(8, 3), floats(8, 1), is_traced=True)
+    assert legend["running_mean"] == ("batches" if is_averaged else "")

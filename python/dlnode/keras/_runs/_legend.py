@@ -6,8 +6,10 @@ Package internal/format/legend of the program defines the fields.
 import collections
 import contextlib
 import hashlib
+import inspect
 import math
 import re
+import secrets
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -16,18 +18,22 @@ from typing import Any
 import keras
 import numpy as np
 
+from dlnode._fingerprint import digest, fingerprint
+from dlnode._graph._file import from_text
 from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode._run import _job_file
 from dlnode._run._workspace import replace_file
+from dlnode._walk import nested_code
 from dlnode.keras import _optimizer, _private
 from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import are_arrays, flatten, to_numpy
-from dlnode.keras._objects import changed_arguments, overrides
+from dlnode.keras._objects import changed_arguments
 from dlnode.keras._table import _objectives
 
 _DIRECTIONS = {"down": "lower", "up": "higher"}
 _ACCURACIES = re.compile(r"^(binary|categorical)_(?=accuracy)")  # Keras chooses among them for "accuracy"
+_STATEFUL = keras.Layer, keras.Metric, keras.Optimizer, keras.Variable
 
 
 @dataclass
@@ -39,7 +45,7 @@ class Metric:
 
 def write(run: Path, t: Converted, job: Json) -> None:
     scalars = {key.removeprefix("val_"): scalar.removeprefix("val_") for key, scalar in t.scalars.items()}
-    described = _describe_logs(t.model, set(scalars))
+    described = _describe_logs(t.model, set(scalars), "test_step" if t.request.validation else "train_step")
     names = collections.Counter(metric.name for key, metric in described.items() if key in scalars)
     metrics = []
     for key, scalar in scalars.items():
@@ -54,11 +60,12 @@ def write(run: Path, t: Converted, job: Json) -> None:
     if t.hides_layers:
         settings["loss"] = described["loss"].definition
         legend["layers"] = _layers(t.model)
+        legend["running_mean"] = _weighting(t.model, job)
     replace_file(run / "legend.json", _job_file.encode(legend))
 
 
-def _describe_logs(model: Any, keys: set[str]) -> dict[str, Metric]:
-    """Describe those logs that come from a metric object or a loss, by their keys."""
+def _describe_logs(model: Any, keys: set[str], step: str) -> dict[str, Metric]:
+    """Describe those logs that come from a metric object or a loss, by their keys. `step` gives the ranked ones."""
     described = {metric.name: _describe(metric) for metric in model.metrics if metric.name in keys}
     for entry in _private.logged_metrics(model):
         metric = _describe(entry.metric)
@@ -71,8 +78,9 @@ def _describe_logs(model: Any, keys: set[str]) -> dict[str, Metric]:
         terms.append(definition if loss.weight in (None, 1) else f"{loss.weight} × {definition}")
         if loss.tracker:
             described[loss.tracker.name] = Metric(f"{_output_name(model, loss.name)}_loss", "lower", definition)
-    if not terms or overrides(model, keras.Model, "compute_loss"):
-        terms.append(f"the loss of {type(model).__name__}")
+    methods = [name for name in ("compute_loss", step) if not _private.is_built_in(getattr(model, name))]
+    if not terms or methods:
+        terms.append(f"the loss of {type(model).__name__} {_mark(*_with_settings(model, methods))}")
     if penalties := _penalties(model):
         terms.append(f"penalty {hashlib.sha256(penalties.encode()).hexdigest()[:4]}")
     described["loss"] = Metric("loss", "lower", " + ".join(terms))
@@ -91,7 +99,25 @@ def _describe(metric: Any) -> Metric:
             return Metric(_call(function.__name__, arguments), better)
     elif _private.is_built_in(type(metric)) and type(metric) not in (keras.metrics.Mean, keras.metrics.Sum):
         return Metric(_call(_private.default_name(metric), changed_arguments(metric)), better)
-    return Metric(metric.name, better)
+    return Metric(metric.name, better, f"{metric.name} {_mark(type(metric), _numbers(metric))}" if better else "")
+
+
+def _mark(*things: Any) -> str:
+    """Return a short hash of the user's code within some objects, and of the constants that it reaches."""
+    try:
+        return f"#{digest(fingerprint(things))[:6]}"
+    except Exception:  # they hold something without a value, such as a symbolic tensor, so no other run is comparable
+        return f"#{secrets.token_hex(3)}"
+
+
+def _with_settings(layer: Any, methods: list[str]) -> tuple[Any, Json]:
+    """Return some methods of a layer as functions, and those of its settings that they name."""
+    bound = (getattr(layer, name) for name in methods)
+    functions = [inspect.unwrap(getattr(method, "__func__", method)) for method in bound]
+    codes = [code for each in functions if hasattr(each, "__code__") for code in nested_code(each.__code__)]
+    named = sorted({name for code in codes for name in code.co_names} & vars(layer).keys())
+    values = {name: vars(layer)[name] for name in named}
+    return functions, {name: value for name, value in values.items() if not isinstance(value, _STATEFUL)}
 
 
 def _call(name: str, arguments: Json) -> str:
@@ -110,9 +136,11 @@ def _output_name(model: Any, name: str) -> str:
 
 def _loss_definition(loss: Any) -> str:
     if function := _private.loss_function(loss):
-        return str(getattr(function, "__name__", type(function).__name__))
+        name = str(getattr(function, "__name__", type(function).__name__))
+        return name if _private.is_built_in(function) else f"{name} {_mark(function)}"
     if not _private.is_built_in(type(loss)):
-        return _call(type(loss).__name__, _numbers(loss))
+        settings = {name: value for name, value in vars(loss).items() if name != "name"}  # Keras numbers the names
+        return f"{_call(type(loss).__name__, _numbers(loss))} {_mark(type(loss), settings)}"
     arguments = changed_arguments(loss, **_private.loss_arguments(loss))
     arguments.pop("from_logits", None)  # it describes the model, and gives the same loss
     return _call(_private.default_name(loss), arguments)
@@ -123,10 +151,44 @@ def _numbers(thing: Any) -> Json:
 
 
 def _penalties(model: Any) -> str:
-    """Describe the regularizers, whose penalties are part of the loss."""
+    """Describe the regularizers and the layers that call `add_loss`, whose penalties are part of the loss."""
     found = [variable.regularizer for variable in model.trainable_weights]
     found += [layer.activity_regularizer for layer in _private.all_layers(model)]
-    return " ".join(_call(type(regularizer).__name__, _numbers(regularizer)) for regularizer in found if regularizer)
+    texts = [
+        _call(type(each).__name__, _numbers(each)) if _private.is_built_in(type(each)) else _mark(each)
+        for each in filter(None, found)
+    ]
+    adding = (layer for layer in _private.all_layers(model) if "add_loss" in _names_in(type(layer).call))
+    return " ".join([*texts, *(_mark(*_with_settings(layer, ["call"])) for layer in adding)])
+
+
+def _names_in(function: Any) -> tuple[str, ...]:
+    code = getattr(inspect.unwrap(function), "__code__", None)
+    return code.co_names if code else ()
+
+
+def _weighting(model: Any, job: Json) -> str:
+    """Return how the loss in the logs of a traced step averages its epoch, or nothing if it is that of one batch."""
+    if _private.is_built_in(model.train_step):
+        return "samples"
+    file = from_text(job["program"]["steps"])
+    step = next(step for step in file["steps"] if step["kind"] == "train")
+    trackers = {number for number, variable in enumerate(file["state"]) if variable["role"] == "metric"}
+    if "loss" not in step["logs"]:
+        return ""
+    if not _depends_on(step["function"], trackers, len(file["state"]) + step["logs"].index("loss")):
+        return ""
+    return "samples" if "train_step" in _names_in(type(model).train_step) else "batches"  # Keras' own step weights them
+
+
+def _depends_on(function: Json, inputs: set[int], output: int) -> bool:
+    """Report whether an output of a function in the JSON form follows from one of some inputs."""
+    reached, count = set(inputs), len(function["inputs"])
+    for op in function["ops"]:
+        if not reached.isdisjoint(op.get("args", ())):
+            reached.update(range(count, count + len(op["results"])))
+        count += len(op["results"])
+    return function["outputs"][output] in reached
 
 
 def _optimizer_settings(optimizer: Any) -> Json:
@@ -168,16 +230,13 @@ def _sample_shape(layer: Any) -> list[int]:
 
 
 def _scored_set(run: Path, t: Converted, job: Json) -> str:
-    """Return a hash of the validation data, or else of the training data. That of a fed dataset is unknown.
-
-    Arrays count as the same data if they have the same targets and weights, so their inputs may be prepared otherwise.
-    """
+    """Return a hash of the validation data, or else of the training data. That of a fed dataset is unknown."""
     data = t.request.data[-1]
     weights = None if t.request.validation else t.request.class_weight
     steps = data.reading.steps and (data.reading.steps, data.reading.batch_size)
-    digest = hashlib.sha256(repr((steps, weights)).encode())
+    hashed = hashlib.sha256(repr((steps, weights)).encode())
     if are_arrays(data.given.x):
-        parts = data.given.x if data.given.y is None else data.given.y, data.given.weight
+        parts = data.given.x, data.given.y, data.given.weight
         arrays = [np.atleast_1d(to_numpy(array)) for part in parts for array in flatten(part) if array is not None]
     elif data.is_fed:
         return ""
@@ -186,8 +245,8 @@ def _scored_set(run: Path, t: Converted, job: Json) -> str:
         arrays = [np.load(file, mmap_mode="r") for file in sorted(directory.glob("*.npy"))]
     for array in arrays:
         for chunk in _chunks(array):
-            digest.update(chunk)
-    return digest.hexdigest()[:16]
+            hashed.update(chunk)
+    return hashed.hexdigest()[:16]
 
 
 def _chunks(array: Any) -> Iterator[bytes]:
