@@ -5,6 +5,7 @@
     _job_file, _rates         the job of a run; its learning rates
     _tensors, _checkpoints    safetensors files; the states that the nodes have saved
     _events                   a training run as an iterator of events
+    _logbook                  what the live page shows as one run
     _states, _history         the state after any step, recomputed; the epochs that such a state lacks
     _pooling, _gain           what machines= changes; whether several machines will gain little
     _probe                    one step of a tensor program

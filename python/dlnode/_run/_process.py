@@ -7,6 +7,7 @@ Its value is the argument `client`: "keras" for messages in the terms of Keras, 
 
 import contextlib
 import io
+import itertools
 import json
 import os
 import queue
@@ -80,6 +81,12 @@ class Placement:
     @property
     def may_use_cards(self) -> bool:
         return self.device not in (None, "cpu")
+
+    @property
+    def wants_page(self) -> bool:
+        """Whether the flags leave the live page on. Python serves it, since one page shows all runs."""
+        flags = list(map(str, self.flags))
+        return "--http=off" not in flags and ("--http", "off") not in itertools.pairwise(flags)
 
     def command(self) -> list[str]:
         words = ["train"]

@@ -1,8 +1,9 @@
 """The directory in which the fits of a script keep their runs.
 
-    data-1/   arrays, which all runs on equal data share
-    fit-1/    an ordinary run directory with its job.yaml, and fit.json, which is a `Run`
-    fit-2/    the next fit
+    data-1/     arrays, which all runs on equal data share
+    fit-1/      an ordinary run directory with its job.yaml, and fit.json, which is a `Run`
+    fit-2/      the next fit
+    cluster-1/  the logbook of a cluster, whose runs are deleted when they end
 
 A restarted script repeats its fits in order. A fit resumes the oldest unfinished run with its key. If it finds a
 finished run that led to an unfinished one, it takes that result, so that the script gets back to where it was.
@@ -101,6 +102,7 @@ class Workspace:
         given = platformdirs.user_cache_path() / "dlnode" / "fits" if path is None else Path(path)
         self.path = given.expanduser().absolute()
         self.runs: list[Run] = []  # that this fit has taken or added
+        self.before_discarding: Callable[[Run], None] | None = None
         self._locks = contextlib.ExitStack()
         self._releases: dict[Path, Callable[[], None]] = {}  # of the lock of each run
         with self._explaining():
@@ -255,6 +257,17 @@ class Workspace:
         self.runs.append(self._after_previous(run))
         return run
 
+    def directory_for(self, prefix: str, is_own: Callable[[Path], bool]) -> Path:
+        """Hold a directory that is no run: one of the caller's own that no live script holds, or else a new one."""
+        for old in sorted(self.path.glob(f"{prefix}-*")):
+            if is_own(old) and self._hold(old):
+                return old
+        new = Path(tempfile.mkdtemp(dir=self.scratch))
+        (new / _LOCK).touch()  # so that no other script renames its directory to the same name
+        kept = self._keep(new, prefix)
+        self._hold(kept)
+        return kept
+
     def _hold(self, run: Path) -> bool:
         lock = self._locks.enter_context(contextlib.ExitStack())
         self._releases[run] = lock.close
@@ -267,6 +280,8 @@ class Workspace:
 
     def discard(self, run: Run) -> None:
         """Delete a run of this fit that has nothing left that the user lacks."""
+        if self.before_discarding:
+            self.before_discarding(run)
         self.runs.remove(run)
         (run.path / "fit.json").unlink()  # other fits no longer know it
         self._releases.pop(run.path)()

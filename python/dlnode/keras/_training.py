@@ -33,6 +33,7 @@ from dlnode.keras._runs import _legend
 from dlnode.keras._runs._effects import Effects
 from dlnode.keras._runs._identity import Identity
 from dlnode.keras._runs._jobs import Jobs
+from dlnode.keras._runs._page import Page
 
 
 class Fit:
@@ -41,6 +42,7 @@ class Fit:
     choice: Choice  # for the present run
     identity: Identity
     effects: Effects
+    page: Page
 
     def __init__(self, request: Request, placement: Placement, sizing: Sizing, verbose: int) -> None:
         self.request, self.placement, self.sizing, self.verbose = request, placement, sizing, verbose
@@ -68,6 +70,8 @@ class Fit:
             self.choice = choose(self.request, self.sizing, workspace, refusals)
             _optimizer.require_compiled_after_freezing(self.model)
             self.identity.note_start()
+            is_served = bool(self.verbose) and self.placement.wants_page
+            self.page = stack.enter_context(Page(workspace(), self.callbacks, is_served))
             stack.enter_context(self._repeatable())
             while changes := self._train_run(workspace()):
                 if self.hooks.begun >= self.request.epochs.numbers.stop:  # a backup has all epochs
@@ -120,6 +124,8 @@ class Fit:
         if self.is_first:
             announce(choice, newest.plan, run, self.placement, self.sizing, self.verbose)
         self.first_run = self.first_run or run
+        self.page.add_run(run)
+        self.hooks.record_epoch = functools.partial(self.page.add_epoch, planned.t, run)
         changes = Follower(planned.t, run, self.placement, self.hooks).train(is_new=not resumed)
         if changes:
             with contextlib.suppress(FileNotFoundError):  # the state of its last epoch is all that is needed

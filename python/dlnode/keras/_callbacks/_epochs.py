@@ -222,6 +222,7 @@ class EpochCallbacks:
         else:
             self.t.show_in_metrics(self.logs)
         self.model.stop_training = self.hooks.is_stopped
+        self.hooks.record_epoch(report, self.logs)
         with self.fed_changes.noting(epoch, is_observed):
             self._call_epoch_end(listeners, epoch, given, is_observed)
             self.ended = epoch

@@ -9,6 +9,7 @@ from typing import Any
 
 import keras
 
+from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode.keras._arguments import Request
 from dlnode.keras._callbacks import _changes
@@ -32,6 +33,8 @@ class Hooks:
         self.hashes: dict[int, str | None] = {}  # of the model after each epoch whose weights the callbacks have seen
         # Returns the block in which a hook may use the model as it is. The follower of a run sets this.
         self.lending: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
+        # Tells the live page the report and the logs of an epoch. The fit sets this for each run.
+        self.record_epoch: Callable[[Json, Json], None] = lambda report, logs: None
 
     def begin_training(self, epochs: int, steps: int | None, is_observed: bool) -> None:
         """Call `on_train_begin`, unless an earlier run of the fit has."""
