@@ -5,7 +5,7 @@ The step returns the tape, so the nodes compute the tensors on it as they do any
 """
 
 import operator
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, NoReturn
 
@@ -70,6 +70,13 @@ def replay(result: Mapping[str, Any], targets: Mapping[str, Any]) -> Any:
         args, kwargs = map_leaves(decoded, arguments)
         values.append(function(*args, **kwargs))
     return map_leaves(decoded, result["output"])
+
+
+def calls_of(result: Mapping[str, Any], target: str) -> Iterator[tuple[tuple[Any, ...], dict[str, Any]]]:
+    """Yield the arguments with which a step has called a target."""
+    for function, (first, *args), kwargs in result["operations"]:
+        if function is operator.call and first == _Reference(target):
+            yield tuple(args), kwargs
 
 
 def require_values(nest: Any) -> None:

@@ -6,6 +6,8 @@ import itertools
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
+import torch
+
 from dlnode._refusals import TranslationError
 from dlnode.lightning import _private
 from dlnode.lightning._later import replay
@@ -13,12 +15,21 @@ from dlnode.lightning._steps import EvaluationStep, Position, Step, TrainingStep
 from dlnode.torch import Cluster
 from dlnode.torch._frameworks._ahead import Ahead, Item
 from dlnode.torch._frameworks._attributes import View, assigned
+from dlnode.torch._nests import map_leaves
+from dlnode.torch._private import version_of
 from dlnode.torch._trace._reach import not_watching
 
 
 class _Fetched(NamedTuple):
     value: tuple[Any, int, int]  # the batch, its index and that of its loader
     is_last: bool
+
+
+def _contents_of(batch: Any) -> list[tuple[Any, int]]:
+    """Return the leaves of a batch, each with a number that shows a write to a tensor."""
+    leaves: list[Any] = []
+    map_leaves(leaves.append, batch)
+    return [(leaf, version_of(leaf) if isinstance(leaf, torch.Tensor) else 0) for leaf in leaves]
 
 
 class _Fetcher:
@@ -30,6 +41,8 @@ class _Fetcher:
         self.step, self.fetcher = step, fetcher
         self.skipped = contextlib.ExitStack()  # the hooks that Lightning must not repeat for the present batch
         self.ahead = Ahead(functools.partial(call, step), self._items(), View(), _private.datasets(fetcher))
+        self._batch: Any = None  # the latest one that Lightning has got
+        self._contents: list[tuple[Any, int]] = []  # of that batch, at that time
 
     def _items(self) -> Iterator[Item[_Fetched]]:
         raise NotImplementedError
@@ -45,11 +58,19 @@ class _Fetcher:
             self.close()
             raise StopIteration
         self.skipped.enter_context(assigned(self.step.module, **_private.WITHOUT_TRANSFER))
-        self.done = item.note.is_last
+        self.done, self._batch = item.note.is_last, item.note.value[0]
+        self._contents = _contents_of(self._batch)
         return item.note.value
 
     def _result(self) -> Any:
         self.skipped.close()
+        now, before = ([(id(x), n) for x, n in each] for each in (_contents_of(self._batch), self._contents))
+        if now != before:
+            remedy = "Do that in on_after_batch_transfer, or name its callback in Strategy(traced=[...])"
+            raise TranslationError(f"a hook changes its batch, but the batches are read ahead. {remedy}")
+        if changed := self.step.changed_settings():
+            remedy = "Change it between two epochs"
+            raise TranslationError(f"a hook changes trainer.{changed[0]}, but the nodes are ahead of it. {remedy}")
         with not_watching(self.step.unwatched):
             return self.ahead.result()
 
@@ -145,16 +166,17 @@ class _TrainingCall(_Fetcher):
 
 
 class Training:
-    """Divides the epochs of a fit into calls. `callbacks` are those that the step runs."""
+    """Divides the epochs of a fit into calls. `is_traced` reports whether the step runs the hooks of a callback."""
 
-    def __init__(self, trainer: Any, cluster: Cluster, callbacks: Sequence[Any]) -> None:
-        self.trainer, self.cluster, self.callbacks = trainer, cluster, callbacks
+    def __init__(self, trainer: Any, cluster: Cluster, is_traced: Callable[[Any], bool]) -> None:
+        self.trainer, self.cluster, self.is_traced = trainer, cluster, is_traced
         self._call: _TrainingCall | None = None
 
     def advance(self, original: Callable[[Any], None], fetcher: Any) -> None:
         """Let Lightning train on one batch."""
         if not self._call:
-            self._call = _TrainingCall(TrainingStep(self.trainer, self.callbacks), self.cluster.train, fetcher)
+            step = TrainingStep(self.trainer, list(filter(self.is_traced, self.trainer.callbacks)))
+            self._call = _TrainingCall(step, self.cluster.train, fetcher)
         call = self._call
         try:
             original(call)
@@ -168,7 +190,12 @@ class Training:
 
     def output(self, *_: Any) -> Any:
         assert self._call, "Lightning has fetched a batch"
-        return self._call.output()
+        try:
+            return self._call.output()
+        except TranslationError as error:
+            if "the body of the loop" not in str(error):
+                raise
+            raise TranslationError(*error.parts, f"That body has Lightning's callbacks. {Step.advice}") from None
 
     def close(self) -> None:
         call, self._call = self._call, None

@@ -3,19 +3,22 @@
 import collections
 import contextlib
 import functools
+import inspect
 import sys
 import weakref
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import torchmetrics
 
 from dlnode._refusals import require
 from dlnode.lightning import _private
-from dlnode.lightning._later import Later, Tape
+from dlnode.lightning._later import Later, Tape, calls_of
 from dlnode.torch._frameworks._attributes import assigned
+from dlnode.torch._names import Names, names_of
 
 _OF_METRICS = "forward", "update", "compute", "reset"
+_BEFORE_ANY_STEP = "__init__", "setup", "configure_optimizers"
 _FUNCTIONAL = "torchmetrics.functional", "torchmetrics.functional.classification"
 
 _lists_of_modules = weakref.WeakKeyDictionary[Any, set[str]]()  # the names of those that have been empty
@@ -64,19 +67,57 @@ class Outside:
                 stack.enter_context(assigned(metric, **methods))
             for owner, attribute, stand_in in places:
                 stack.enter_context(assigned(owner, **{attribute: stand_in}))
+            states = self._states()
             yield
+            for name, state, now in zip(self._metrics, states, self._states()):
+                remedy = "Use its methods forward, update, compute and reset"
+                require(state == now, f"the step changes the state of the metric {name} by itself. {remedy}")
             for owner, attribute, stand_in in places:
                 remedy = "Use its methods, such as append, extend and clear"
                 require(vars(owner).get(attribute) is stand_in, f"the step replaces the list {attribute}. {remedy}")
 
+    def _states(self) -> list[list[tuple[int, int]]]:
+        """Return what shows a state that is replaced or has grown. The tracer itself notices a write to a tensor."""
+        metrics = self._metrics.values()
+        states = (each.metric_state.values() if isinstance(each, torchmetrics.Metric) else () for each in metrics)
+        return [[(id(x), len(x) if isinstance(x, list) else 0) for x in each] for each in states]
+
+
+def logged(result: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values that a step has logged, by their names, and its loss unless that is among them."""
+    values: dict[str, Any] = {}
+    for (_, method, *args), kwargs in calls_of(result, "self.log"):
+        given = dict(zip(("name", "value") if method == "log" else ("dictionary",), args)) | kwargs
+        named = {given.get("name"): given.get("value")} if method == "log" else given.get("dictionary")
+        values |= named if isinstance(named, dict) else {}
+    output = result["output"]
+    loss = output.get("loss") if isinstance(output, dict) else output
+    return values if any("loss" in str(name) for name in values) else {"loss": loss, **values}
+
+
+def names_in_methods(owners: Sequence[Any]) -> Names:
+    """Return those in the code of some objects that a step may run, apart from that of Lightning and PyTorch."""
+    libraries = "torch.", *(f"{package}." for package in _private.PACKAGES)
+    kinds = (kind for owner in owners for kind in type(owner).__mro__ if not kind.__module__.startswith(libraries))
+    members = (member for kind in kinds for name, member in vars(kind).items() if name not in _BEFORE_ANY_STEP)
+    functions = (member.fget if isinstance(member, property) else member for member in members)
+    codes = (getattr(inspect.unwrap(each), "__code__", None) for each in functions if inspect.isfunction(each))
+    names = [names_of(code) for code in codes if code]
+    return Names._make(frozenset().union(*(each[i] for each in names)) for i in range(len(Names._fields)))
+
 
 def _lists(module: Any, callbacks: Sequence[Any]) -> Iterator[tuple[str, Any, str]]:
-    """Yield the name, the owner and the attribute of each list that collects outputs. Such a list begins empty."""
-    known = _lists_of_modules.setdefault(module, set())
+    """Yield the name, the owner and the attribute of each list that collects outputs.
+
+    Such a list begins empty. One that the methods only read is a setting, which the tracer watches.
+    """
+    known, names = _lists_of_modules.setdefault(module, set()), names_in_methods([module, *callbacks])
+    settings = {name for name in names.attributes - names.changed if f".{name}" not in names.assigned}
     for prefix, owner in ("self", module), *((f"callbacks[{i}]", each) for i, each in enumerate(callbacks)):
         for attribute, value in vars(owner).items():
             name = f"{prefix}.{attribute}"
-            if _is_empty(value) or name in known and isinstance(value, (list, collections.deque, dict)):
+            has_been_empty = _is_empty(value) or name in known and isinstance(value, (list, collections.deque, dict))
+            if has_been_empty and attribute not in settings:
                 known.add(name)
                 yield name, owner, attribute
 

@@ -2,15 +2,13 @@
 
 import contextlib
 import copy
-import inspect
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple, NoReturn
 
 from dlnode._refusals import TranslationError, require
-from dlnode._walk import nested_code
 from dlnode.lightning import _private
 from dlnode.lightning._later import Tape
-from dlnode.lightning._outside import Outside
+from dlnode.lightning._outside import Outside, logged, names_in_methods
 from dlnode.torch._trace._code import users_line
 
 # The attributes of the trainer that stay the same during a call.
@@ -56,10 +54,15 @@ class Settings:
 class Step:
     """What the steps of training and of an evaluation share. The tracer watches all but `outside` and `trainer`."""
 
+    shown_results = staticmethod(logged)  # on the live page
+    advice = "If a callback does that in its hooks of a batch, name it in Strategy(traced=[...])"
+
     def __init__(self, trainer: Any, callbacks: Sequence[Any] = ()) -> None:
         self.module, self.callbacks = trainer.lightning_module, list(callbacks)
         self.trainer, self.outside = trainer, Outside(trainer, callbacks)
-        named = _names_in_methods([self.module, *callbacks]).intersection(_COSTLY_SETTINGS)
+        named = names_in_methods([self.module, *callbacks]).attributes.intersection(_COSTLY_SETTINGS)
+        if trainer.state.fn != "fit":
+            named -= {"estimated_stepping_batches"}  # it would load the data for training
         self.settings = {name: getattr(trainer, name) for name in (*_SETTINGS, *sorted(named))}
         self.settings["state"] = copy.copy(trainer.state)
         self.settings["outside"] = tuple(f"{name} {type(x).__name__}" for name, x in self.outside.targets.items())
@@ -67,6 +70,11 @@ class Step:
     @property
     def unwatched(self) -> list[Any]:
         return [self.trainer, self.trainer.strategy, self.outside, *self.outside.targets.values()]
+
+    def changed_settings(self) -> list[str]:
+        """Return those that the loop has assigned since this step was made."""
+        own = vars(self.trainer)
+        return [name for name in _SETTINGS if name in own and own[name] != self.settings[name]]
 
     @contextlib.contextmanager
     def trainer_at(self, position: Position, global_step: int, **further: Any) -> Iterator[None]:
@@ -156,12 +164,3 @@ class TrainingStep(Step):
                 is_due, count = position.is_last == 1, position.epoch + 1
             if is_due and (config.frequency == 1 or count % config.frequency == 0):
                 _private.call_module(self.trainer, "lr_scheduler_step", config.scheduler, None)
-
-
-def _names_in_methods(owners: Sequence[Any]) -> set[str]:
-    """Return the names that the code of some objects uses, apart from that of Lightning and PyTorch."""
-    libraries = "torch", *_private.PACKAGES
-    kinds = (kind for owner in owners for kind in type(owner).__mro__ if not kind.__module__.startswith(libraries))
-    members = (member.fget if isinstance(member, property) else member for x in kinds for member in vars(x).values())
-    codes = (inspect.unwrap(member).__code__ for member in members if inspect.isfunction(member))
-    return {name for code in codes for inner in nested_code(code) for name in inner.co_names}

@@ -68,7 +68,7 @@ class Strategy(_Base):
 
     def setup(self, trainer: Any) -> None:
         super().setup(trainer)
-        self._refused.clear()
+        self._refused, self._error = set(), None
         self._run.callback(self._end_cluster)
         self._run.callback(self._end_evaluation)
         if trainer.state.fn == "fit":
@@ -77,7 +77,7 @@ class Strategy(_Base):
             if (devices := _private.requested_devices(trainer)) > 1 and self.cluster.machines == 1:
                 remedy = f"For a batch on each of them, as with DDP, use Cluster(machines={devices})"
                 warn(f"dlnode ignores the trainer's {devices} devices, and takes one batch in each step. {remedy}")
-            training = Training(trainer, self.cluster, [each for each in trainer.callbacks if self._is_traced(each)])
+            training = Training(trainer, self.cluster, self._is_traced)
             self._run.enter_context(_private.replacing_training(trainer, training.advance, training.output))
             self._run.callback(training.close)
 

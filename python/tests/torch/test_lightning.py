@@ -47,11 +47,12 @@ def test_a_gan_with_manual_optimization(compare: Any) -> None:
 
 
 class Averaged(Plain):
-    """It has the hooks of the census' modules: an average of the weights, a warm-up, and a change of each batch."""
+    """Its hooks have an average of the weights, a warm-up, and a change of each batch."""
 
     def __init__(self) -> None:
         super().__init__()
         self.average = copy.deepcopy(self.network).requires_grad_(False)
+        self.ignored: list[str] = []  # a setting, although it is empty
 
     def on_after_batch_transfer(self, batch: Any, dataloader_idx: int) -> Any:
         return batch[0] + self.global_step / 10, batch[1]
@@ -60,7 +61,8 @@ class Averaged(Plain):
         self.optimizers().param_groups[0]["lr"] = 0.1 * (self.global_step + 1) / self.trainer.estimated_stepping_batches
 
     def on_before_optimizer_step(self, optimizer: Any) -> None:
-        self.log_dict(lightning.pytorch.utilities.grad_norm(self.network, 2))
+        norms = lightning.pytorch.utilities.grad_norm(self.network, 2)
+        self.log_dict({name: norm for name, norm in norms.items() if name not in self.ignored})
 
     @torch.no_grad()
     def on_train_batch_end(self, outputs: Any, batch: Any, batch_idx: int) -> None:
@@ -196,6 +198,21 @@ class EndsEpoch(Plain):
         return -1 if batch_idx == 2 else None
 
 
+class FillsMetric(Plain):
+    def __init__(self) -> None:
+        super().__init__()
+        self.all = torchmetrics.CatMetric()
+
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        self.all.value.append(batch[1])
+        return super().training_step(batch, batch_idx)
+
+
+def at_batch_start(change: Callable[[Any, Any], Any]) -> dict[str, Any]:
+    hook = callbacks.LambdaCallback(on_train_batch_start=lambda trainer, _, batch, __: change(trainer, batch))
+    return {"callbacks": [hook]}
+
+
 @pytest.mark.parametrize(
     ("kind", "options", "message"),
     [
@@ -203,6 +220,9 @@ class EndsEpoch(Plain):
         (TrainsOnMetric, {}, "needs a value of self.error"),
         (TakesIterator, {}, "takes dataloader_iter"),
         (EndsEpoch, {}, "on_train_batch_start ends the epoch"),
+        (FillsMetric, {}, "changes the state of the metric self.all"),
+        (Plain, at_batch_start(lambda _, batch: batch[0].mul_(2)), "a hook changes its batch"),
+        (Plain, at_batch_start(lambda trainer, _: setattr(trainer, "gradient_clip_val", 1)), "trainer.gradient_clip"),
         (Plain, {"detect_anomaly": True}, "lack detect_anomaly"),
         (Plain, {"callbacks": [callbacks.ModelCheckpoint(train_time_interval=datetime.timedelta(1))]}, "the clock"),
     ],
@@ -216,6 +236,7 @@ def test_what_cannot_work_is_refused_before_training(kind: Any, options: Any, me
     assert type(module.trainer) is lightning.Trainer
 
 
+@pytest.mark.long
 def test_machines_pool_as_in_a_plain_loop(tmp_path: Path) -> None:
     got = fit(Plain, tmp_path, strategy=Strategy(Cluster(machines=2)))
     seed()
@@ -232,6 +253,19 @@ def test_machines_pool_as_in_a_plain_loop(tmp_path: Path) -> None:
         losses = [loss.item() for loss in cluster.train(step, loader(48))]
     assert_same([row["loss"] for _, row in got["rows"]], losses)
     assert_same(got["files"]["final.ckpt"]["state_dict"], module.state_dict())
+
+
+def test_the_live_page_gets_the_logs_by_their_names(tmp_path: Path, monkeypatch: Any) -> None:
+    shown = []
+
+    def train(step: Any, batches: Any) -> Any:
+        for batch in batches:
+            shown.append(step.shown_results(result := step(batch)))
+            yield result
+
+    monkeypatch.setattr(cluster := Cluster(), "train", train)
+    rows = play(tmp_path, strategy=Strategy(cluster), max_steps=2)["rows"]
+    assert shown[0]["critic"].item() == rows[0][1]["critic"] != rows[0][1]["generator"] == shown[0]["generator"].item()
 
 
 SCRIPT = """
