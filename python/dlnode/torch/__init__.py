@@ -9,6 +9,7 @@
 Python traces the step, and Go computes it:
 
     _cluster                  the API
+    _page/                    what the live page shows of all calls
     _cuda/                    what lets a script for CUDA run with and without a card
     _call                     one call: feeds its batches, and yields their results
       _source                   reads the batches ahead, and keeps those that a loop leaves; _nests takes them apart

@@ -79,6 +79,7 @@ class Call:
         self._lost = [path for path, tensor in self.tracer.snapshot.tensors.items() if isinstance(tensor, Lost)]
         self.updates = Updates(self.tracer, self.source, is_training, self._lost)
         self.model_sha256 = ""  # once a training call has ended
+        self.taken: Taken | None = None  # the batch of the last result
         self.is_done = False  # whether the user's objects are their own again
 
         self._nodes: Nodes | None = None  # of the running epoch
@@ -141,6 +142,7 @@ class Call:
             if is_last:
                 self._end_epoch(nodes, demand)
             for number, result in enumerate(results, 1):
+                self.taken = update.batches[number - 1]
                 yield from self._show(result, is_final=is_last and number == len(results))
             if is_last or self.source.is_in_step and self._end_in_step(nodes, demand, update):
                 return

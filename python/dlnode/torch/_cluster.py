@@ -15,6 +15,7 @@ from dlnode._run._workspace import Workspace
 from dlnode.torch._call import Call
 from dlnode.torch._cuda._stand_ins import standing_in
 from dlnode.torch._jobs import Jobs, OtherRulesError
+from dlnode.torch._page._calls import Page
 from dlnode.torch._runs._finished import uncaught_error
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._experience import Experience
@@ -120,7 +121,7 @@ class Cluster(Options):
         call = begin()
         if call.is_training:
             self.model_sha256 = ""
-        with session.leaving(call), contextlib.closing(call.results()) as results:
+        with session.leaving(call), contextlib.closing(session.page.results_of(call)) as results:
             for result in results:
                 self._note_hash(call)
                 was_done = call.is_done
@@ -144,6 +145,7 @@ class _Session:
         self._owner = os.getpid()
         self.workspace = Workspace(options.dir)
         self.jobs, self.experience = Jobs(options, self.workspace), Experience(lambda: self.workspace.scratch)
+        self.page = Page(options, self.workspace)
         self.unstarted = 0  # the calls whose results nobody has asked for
         self._is_closed = False
         self._call: Call | None = None
@@ -160,6 +162,7 @@ class _Session:
         self.unstarted -= 1
         self._end_call()
         self.jobs.begin_call(step, is_training)
+        self.page.begin_call(step, batches, is_training)
         lag = self.jobs.lag
         lag.wire.disarm()
         try:
@@ -218,6 +221,7 @@ class _Session:
             return
         with contextlib.ExitStack() as stack:
             stack.callback(self.workspace.__exit__, type(error), error, None)
+            stack.push(lambda _, failure, __: self.page.close(error or failure))
             stack.push(lambda _, failure, __: self.jobs.close(error or failure))
             self._end_call(has_failed=bool(error))
         if self.unstarted and not error:

@@ -106,7 +106,7 @@ def test_a_call_outlives_a_killed_node(capsys: Any) -> None:
         wanted = second_epoch(own, cluster)
 
     own, losses = noisy_trainer(), []
-    with Cluster(microbatch=4, nodes=2, flags=["--no-standby", "--min-nodes=2"]) as cluster:
+    with Cluster(microbatch=4, nodes=2, flags=["--no-standby", "--min-nodes=2", "--http=off"]) as cluster:
         torch.manual_seed(2)
         for loss in cluster.train(own.step, batches(BATCHES)):
             losses.append(loss.item())

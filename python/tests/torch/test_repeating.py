@@ -326,8 +326,8 @@ def test_a_call_of_release_785c273_resumes(tmp_path: Path, capsys: Any) -> None:
 
 
 def _is_program(pid: int) -> bool:
-    """Earlier tests may have left the helpers of multiprocessing."""
-    return Path(f"/proc/{pid}/comm").read_text() == "dlnode\n"
+    """Earlier tests may have left the helpers of multiprocessing, and another process serves the page."""
+    return "--events" in Path(f"/proc/{pid}/cmdline").read_text().split("\0")
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="finds processes through /proc")
