@@ -16,9 +16,6 @@ import (
 // settings and the layers that its Legend gives.
 // The Legend of the result has an entry for each of its Scalars. r is not modified.
 func (r Run) Shown() Run {
-	if len(r.Scalars) == 0 && r.Steps != nil { // the journals name them only with the first epoch
-		r.Scalars = []string{"loss"}
-	}
 	r.Legend = cmp.Or(r.Legend, &legend.Legend{}).For(r.Scalars, r.unlistedMetric)
 	r.Settings, r.Given = r.Legend.OverSettings(legend.WithoutProgram(r.Settings), r.Given)
 	if len(r.Legend.Layers) > 0 {

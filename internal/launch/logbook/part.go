@@ -41,6 +41,11 @@ func (p *part) read(isPast bool) (err error) {
 		about, err = runner.ReadAbout(p.dir)
 		r.Layers, r.Settings, r.Given, r.Legend = about.Layers, about.Settings, about.Given, about.Legend
 	}
+	if r.Scalars == nil && r.Legend != nil { // the client may end the first epoch before the nodes do
+		for _, m := range r.Legend.Metrics {
+			r.Scalars = append(r.Scalars, m.Scalar)
+		}
+	}
 	p.run, p.isFinal = r.Shown(), isPast && r.State != training
 	return err
 }

@@ -74,6 +74,7 @@ class Run {
     if (rest.periods) this.takePeriods(rest.periods);
     if (epochs) this.takeEpochs(epochs);
     if (steps) this.takeSteps(steps);
+    if (!this.scalars.length && steps?.loss.some(Number.isFinite)) this.scalars = ['loss']; // an epoch names them all
     if (events) this.takeEvents(events);
     if (predictions) this.takePredictions(predictions);
     this.steps.epoch = this.steps.step.map((step) => placeOf(this, step));
