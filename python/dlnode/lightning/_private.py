@@ -12,7 +12,7 @@ from typing import Any
 
 from dlnode.torch._frameworks._attributes import assigned
 
-OLDEST, NEWEST = "2.2", "2.6"
+OLDEST, NEWEST = "2.4", "2.6"
 PACKAGES = "lightning.pytorch", "pytorch_lightning"  # they have the same code, but none of their classes in common
 
 
