@@ -372,7 +372,7 @@ keras: ## the Python package beside Keras and PyTorch; PYTESTFLAGS='--seeds 100:
 
 # These reach each way between Keras and the program: both conversions, stored and fed data, callbacks and stored runs.
 KERAS_CORE_TESTS = $(addprefix python/tests/test_,$(addsuffix .py,callbacks data device device_option feed files guest \
-	layers layout legend manual options planning program random_programs runs tracing upgrade waits)) --seeds 0:2
+	layout legend manual options page planning program random_programs runs tracing upgrade waits)) --seeds 0:2
 TENSORFLOW_CORE_TESTS = python/tests/test_{tensorflow,ties}.py python/tests/test_tracing.py::test_a_step_in_tensorflow
 
 .PHONY: keras-core
@@ -429,6 +429,20 @@ bin/.torch-oldest/installed: python/tests/torch/requirements.txt
 .PHONY: torch-oldest
 torch-oldest: build bin/.torch-oldest/installed ## torch with the oldest supported PyTorch
 	KERAS_BACKEND=torch $(call PYTEST_IN,torch-oldest) python/tests/torch $(PYTESTFLAGS)
+
+# The oldest supported frameworks, as in their modules _private.py. They hide the newest, which the environment has.
+OLDEST_FRAMEWORKS = lightning==2.4.0 transformers==5.5.0 'huggingface_hub>=1.5,<2' 'tokenizers==0.22.*' 'kernels==0.12.*' \
+	httpx httpcore certifi
+
+bin/.torch/frameworks-oldest: bin/.torch/installed
+	rm -rf $@
+	bin/.torch/bin/pip install --quiet --disable-pip-version-check --no-compile --no-deps --target $@ $(OLDEST_FRAMEWORKS)
+
+# The newest huggingface_hub has a plugin for pytest, which the older one lacks.
+.PHONY: frameworks-oldest
+frameworks-oldest: build bin/.torch/frameworks-oldest ## the tests of Trainer and Lightning with their oldest supported releases
+	PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 $(call PYTEST_IN,torch) -o "pythonpath='$(CURDIR)/bin/.torch/frameworks-oldest'" \
+		python/tests/torch/test_{lightning,transformers,transformers_loops}.py $(PYTESTFLAGS)
 
 # These tests fork, so they cannot share a process with JAX. Unlike in lint-scripts, mypy sees the types of NumPy here.
 .PHONY: sklearn

@@ -91,7 +91,7 @@ def another_converter(monkeypatch):
     monkeypatch.setattr(_origins, "_describe", lambda part: f"a {type(part).__name__}")
 
 
-@pytest.mark.parametrize("name", KEPT)
+@pytest.mark.parametrize("name", ["kept", *(pytest.param(name, marks=pytest.mark.long) for name in SPLIT_ANEW)])
 def test_a_run_resumes_with_the_rules_with_which_it_began(stored, name):
     wanted = json.loads((stored / f"{name}.json").read_text())
     assert hash_of(train(name, stored / name)) == wanted
