@@ -111,3 +111,21 @@ def test_an_interrupted_call_resumes_with_them(tmp_path: Path, capsys: Any) -> N
 @pytest.mark.usefixtures("hosts")
 def test_they_reach_hosts() -> None:
     compare(train_twice, hosts=test_kills.HOSTS[:2])
+
+
+def test_pooled_batches_get_their_logits_from_a_frozen_base() -> None:
+    seed()
+    model = Adapted()
+    with torch.no_grad():
+        wanted = [nn.functional.linear(model.adapter(model.base(ids)), model.base.weight) for ids in texts(2)]
+    (mean_gradient,) = torch.autograd.grad(model(torch.cat(texts(2))), model.adapter.weight)
+
+    def step(ids: torch.Tensor) -> Any:
+        logits = nn.functional.linear(model.adapter(model.base(ids)), model.base.weight)
+        model.step(ids)
+        return logits, model.adapter.weight.grad
+
+    with Cluster(machines=2) as cluster:
+        (first, gradient), (second, same_gradient) = cluster.train(step, texts(2))
+    assert_same([first, second], wanted)
+    assert_same([gradient, same_gradient], [mean_gradient] * 2)

@@ -57,7 +57,7 @@ class Halves:
         """Compute such an operation on copies in float32, and round what it writes."""
         signature = _private.signature(op)
         given = tensors_in([*args, *kwargs.values()])
-        copies = {id(x): torch.ops.aten._to_copy(x, dtype=torch.float32) for x in _halves_in(given)}
+        copies = {id(x): torch.ops.aten.to(x, torch.float32) for x in _halves_in(given)}
 
         def widened(arg: Any) -> Any:
             return type(arg)(map(widened, arg)) if type(arg) in (list, tuple) else copies.get(id(arg), arg)
@@ -72,7 +72,7 @@ class Halves:
             return outs[0] if len(outs) == 1 else tuple(outs)
         is_gradient = self._is_for_gradient and all(id(x) in copies for x in given if x.is_floating_point())
         if is_gradient and isinstance(result, Tensor) and result.is_floating_point():
-            return torch.ops.aten._to_copy(result, dtype=_halves_in(given)[0].dtype)
+            return torch.ops.aten.to(result, _halves_in(given)[0].dtype)
         return result
 
 
