@@ -51,7 +51,7 @@ func (r Results) Put(name string, content io.Reader) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, release()) }()
-	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
+	f, err := files.OpenStoredFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return err
 	}
