@@ -1,5 +1,6 @@
 """What a call saves itself changes no result: traces of earlier calls, dry recordings, and patterns of optimizers."""
 
+import contextlib
 import gc
 import queue
 import sys
@@ -133,6 +134,17 @@ def test_a_step_that_needs_values_gets_them() -> None:
     def step(x: torch.Tensor) -> Any:
         counts = torch.arange(20 * x.shape[1]).square()
         return x.sum() * counts.sum().item(), counts + 1
+
+    compare(lambda cluster: list(cluster.evaluate(step, of_lengths(2, 3))))
+
+
+@pytest.mark.usefixtures("costly")
+def test_a_step_that_catches_everything_gets_its_values() -> None:
+    def step(x: torch.Tensor) -> Any:
+        total = 2
+        with contextlib.suppress(BaseException):
+            total = torch.arange(20 * x.shape[1]).square().sum().item()
+        return x.sum() * total
 
     compare(lambda cluster: list(cluster.evaluate(step, of_lengths(2, 3))))
 

@@ -23,7 +23,12 @@ LARGE_BYTES = 1 << 16  # of a storage whose operations are skipped
 
 
 class GivenUp(BaseException):
-    """Ends a recording that cannot go on in its manner. No handler of the step's takes it for an error."""
+    """Ends a recording that cannot go on in its manner. It is no Exception, so that a step hardly ever catches it."""
+
+    count = 0  # of all that were raised, which shows one that a bare `except` has caught
+
+    def __init__(self) -> None:
+        GivenUp.count += 1
 
 
 class _Form(NamedTuple):
@@ -109,7 +114,7 @@ class Skipping(_private.DispatchMode):
 
 
 def _is_large(tensor: Tensor) -> bool:
-    return tensor.layout == torch.strided and tensor.untyped_storage().nbytes() > LARGE_BYTES
+    return bool(tensor.layout == torch.strided and tensor.untyped_storage().nbytes() > LARGE_BYTES)
 
 
 def _reads_only_shapes(op: Any) -> bool:

@@ -115,7 +115,8 @@ def _state(watch: Watch) -> tuple[Any, ...]:
 
 def _without_objects(trace: Trace) -> Trace:
     phases = [dataclasses.replace(phase, scheduler=None) for phase in trace.phases]
-    return dataclasses.replace(trace, before=_NOTHING, after=_NOTHING, optimizers=[], phases=phases)
+    copies = dict(trace.copies)  # to which a call may add
+    return dataclasses.replace(trace, before=_NOTHING, after=_NOTHING, optimizers=[], phases=phases, copies=copies)
 
 
 def _beside(trace: Trace, witness: Trace, variables: dict[Any, Variable]) -> Trace:
@@ -125,6 +126,7 @@ def _beside(trace: Trace, witness: Trace, variables: dict[Any, Variable]) -> Tra
         reads={variables[_key(variable)]: value for variable, value in trace.reads.items()},
         writes={variables[_key(variable)]: value for variable, value in trace.writes.items()},
         phases=[dataclasses.replace(own, scheduler=x.scheduler) for own, x in zip(trace.phases, witness.phases)],
+        copies=dict(trace.copies),
         generators=[use._replace(key=own.key) for own, use in zip(trace.generators, witness.generators)],
         **{name: getattr(witness, name) for name in "before after overwritten consumed disposable optimizers".split()},
     )

@@ -30,7 +30,7 @@ from dlnode.torch._trace._arrays import NumPyArray
 from dlnode.torch._trace._batches import Batch, Opaque, clone_of, selects_trace, tensor_of
 from dlnode.torch._trace._code import Place, line_of
 from dlnode.torch._trace._conditions import FAILED_GUARD, Conditions, Outcomes
-from dlnode.torch._trace._dry import Skipping
+from dlnode.torch._trace._dry import GivenUp, Skipping
 from dlnode.torch._trace._formulas import Formulas, StandIn
 from dlnode.torch._trace._generators import Generators
 from dlnode.torch._trace._numbers import Number, is_plain
@@ -172,9 +172,10 @@ class Recording:
 
     def fill_blanks(self, trace: Trace) -> None:
         """Give the tensors that a dry recording leaves some values, since a later recording may compute with them."""
-        skipping = self.recorder.skipping
+        if not (skipping := self.recorder.skipping):
+            return
         with _private.ignoring_subclasses(), torch.inference_mode():
-            for variable in trace.writes if skipping else ():
+            for variable in trace.writes:
                 if (tensor := variable.tensor_in(trace.after)) is None or not skipping.is_uninitialized(tensor):
                     continue
                 if variable.value is None or 0 in tensor.stride():
@@ -188,6 +189,7 @@ class Recording:
         given = {id(leaf): self._input(leaf) for leaf in self.batch.leaves}
         argument, generators = map_leaves(lambda x: self._argument(x, given), self.batch.nest), _global_generators()
         functions = _functions.Functions(self.recorder, self._momentum)
+        given_up = GivenUp.count
         self._begin_phase()
         with contextlib.ExitStack() as stack:
             if self.recorder.skipping:
@@ -204,6 +206,8 @@ class Recording:
                 stack.enter_context(self.subject.cards.redirecting(x for (x, _, _), card in cards if not card))
             with self.generators.following(), self.observer.observing():
                 self.returned = self.subject.step(argument)
+        if self.manner != FULL and GivenUp.count != given_up:
+            raise GivenUp
         del argument
         self.texts.require_unread()
         self._end_phase()
@@ -479,7 +483,7 @@ class Recording:
             like = outside.tensor if outside.tensor.shape == outside.alias.shape else outside.alias
             variable = self.variables.at(self._paths[key], like, self.before, outside.before)
             if variable.value is outside.alias:  # a dry recording has made no copy
-                variable.value = outside.alias.clone()
+                variable.value = outside.before.clone()
             reads[variable], self.starts[variable] = outside.input, outside.before
         return reads
 
