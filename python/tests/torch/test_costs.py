@@ -75,16 +75,33 @@ def test_a_later_call_traces_one_of_its_known_shapes(recordings: Any) -> None:
     assert traced[-2:] == [[4, 6], [6]]
 
 
-@pytest.mark.parametrize("place", ["unreachable", "for one length"])
+@pytest.mark.parametrize("place", ["unreachable", "long list", "dataset"])
 def test_a_change_between_two_calls_ends_the_use_of_their_traces(place: str, monkeypatch: Any) -> None:
     monkeypatch.setattr(sys, "dlnode_factor", 1.0, raising=False)
 
     def program(cluster: Any) -> Any:
-        factors, (own, step), sys.dlnode_factor = [1.0] * HIDDEN, regression(lambda: sys.dlnode_factor), 1.0
-        scaled = step if place == "unreachable" else lambda x: step(x * factors[x.shape[1]])
+        (own, step), sys.dlnode_factor = regression(lambda: sys.dlnode_factor), 1.0
+        holder = torch.utils.data.Dataset() if place == "dataset" else SimpleNamespace()
+        holder.factors = [1.0] * (HIDDEN if place == "long list" else 4)
+        scaled = step if place == "unreachable" else lambda x: step(x * holder.factors[x.shape[1]])
         seen = list(cluster.train(scaled, of_lengths(2, 2, 3)))
-        factors[3], sys.dlnode_factor = 5.0, 2.0 if place == "unreachable" else 1.0
+        holder.factors[3], sys.dlnode_factor = 5.0, 2.0 if place == "unreachable" else 1.0
         return seen, list(cluster.train(scaled, of_lengths(2, 3))), own.state
+
+    compare(program)
+
+
+def test_a_trace_for_one_text_vouches_for_no_other(monkeypatch: Any) -> None:
+    def program(cluster: Any) -> Any:
+        monkeypatch.setattr(sys, "dlnode_factors", {"a": 2.0, "b": 3.0}, raising=False)
+
+        def results() -> Any:
+            tasks = zip("aab", of_lengths(2, 2, 3))
+            return list(cluster.evaluate(lambda pair: pair[1].sum() * sys.dlnode_factors[pair[0]], tasks))
+
+        first = results()
+        sys.dlnode_factors["b"] = 4.0
+        return first, results()
 
     compare(program)
 

@@ -27,7 +27,7 @@ from dlnode.torch._trace._steps import Trace, Variable
 
 _PLAIN_CALLS = 2  # with which the traces of one program are compared, apart from audits
 _COSTLY_BYTES = 16 << 20  # of the variables and activations of a step, from which a dry recording is worth a try
-_MOST_BYTES = 1 << 30  # of the activations that a full recording may compute, if it could take fewer samples
+_MOST_BYTES = 4 << 30  # of all activations in a full recording that could take fewer samples; few are alive at once
 _DRY_ATTEMPTS = 3  # that may fail in a row
 _LEAST_SAMPLES = 2  # PyTorch treats an axis of length 1 in other ways
 

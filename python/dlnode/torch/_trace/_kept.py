@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from dlnode._graph._functions import Value
 from dlnode._walk import is_scalar
+from dlnode.torch._trace._conditions import Outcomes
 from dlnode.torch._trace._formulas import leaves_of
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._recording import Origin
@@ -27,8 +28,7 @@ class _Member(NamedTuple):
     trace: Trace  # without the objects of its call
     digest: str
     unknown: list[Any]  # the keys of the variables in its Origin
-    outcomes: Any  # these two are as there
-    texts: Any
+    outcomes: Outcomes  # as there
 
 
 class Family:
@@ -38,16 +38,16 @@ class Family:
         self.traits, self.names = traits, names
         self.members: dict[Any, list[_Member]] = {}  # by the form of their batch
 
-    def has_witness(self, trace: Trace, form: Any, lifted: frozenset[str]) -> bool:
+    def has_witness(self, form: Any, trace: Trace, origin: Origin, lifted: frozenset[str]) -> bool:
         if not any(member.digest == trace.digest for member in self.members.get(form, ())):
             return False
-        return _traits(trace, self.names, lifted) == self.traits
+        return _traits(form, trace, origin, self.names, lifted) == self.traits
 
     def add(self, form: Any, trace: Trace, origin: Origin) -> None:
         members = self.members.pop(form, [])
-        if not any((member.digest, member.texts) == (trace.digest, origin.texts) for member in members):
+        if not any(member.digest == trace.digest for member in members):
             unknown = list(map(_key, origin.unknown))
-            members.append(_Member(_without_objects(trace), trace.digest, unknown, origin.outcomes, origin.texts))
+            members.append(_Member(_without_objects(trace), trace.digest, unknown, origin.outcomes))
         self.members[form] = members[-_MOST_FORMS:]
         if len(self.members) > _MOST_FORMS:
             del self.members[next(iter(self.members))]
@@ -57,7 +57,7 @@ class Family:
         variables = {_key(variable): variable for variable in (*witness.reads, *witness.writes)}
         for member in self.members.get(form, ()):
             unknown = frozenset(variables[key] for key in member.unknown if key in variables)
-            own = origin._replace(unknown=unknown, outcomes=member.outcomes, texts=member.texts)
+            own = origin._replace(unknown=unknown, outcomes=member.outcomes)
             trace = _beside(member.trace, witness, variables)
             trace.structure, trace.digest = witness.structure, member.digest  # which take long to compute
             yield trace, own
@@ -66,19 +66,19 @@ class Family:
 def keep(
     families: list[Family],
     traces: Iterable[tuple[Any, Trace, Origin]],
-    witnesses: Iterable[tuple[Trace, Family]],
+    witnesses: Iterable[tuple[Any, Trace, Origin, Family]],
     names: frozenset[str],
     lifted: frozenset[str],
 ) -> None:
     """Add some traces of a call, each with its form. They join the families that the call has found to hold."""
     own = []
-    for witness, family in witnesses:
-        if family not in own and (traits := _traits(witness, names | family.names, lifted)):
+    for form, trace, origin, family in witnesses:
+        if family not in own and (traits := _traits(form, trace, origin, names | family.names, lifted)):
             family.traits, family.names = traits, names | family.names
             own.append(family)
     for form, trace, origin in traces:
-        found = next((each for each in own if _traits(trace, each.names, lifted) == each.traits), None)
-        if not found and (traits := _traits(trace, names, lifted)):
+        found = next((each for each in own if _traits(form, trace, origin, each.names, lifted) == each.traits), None)
+        if not found and (traits := _traits(form, trace, origin, names, lifted)):
             own.append(found := Family(traits, names))
         if found:
             found.add(form, trace, origin)
@@ -90,8 +90,11 @@ def _key(variable: Variable) -> tuple[Any, ...]:
     return variable.path, variable.role, variable.dtype, variable.shape, *variable.order
 
 
-def _traits(trace: Trace, names: frozenset[str], lifted: frozenset[str]) -> list[Any] | None:
-    """Return all that the traces of a family have in common, or None if a trace can belong to none."""
+def _traits(form: Any, trace: Trace, origin: Origin, names: frozenset[str], lifted: frozenset[str]) -> list[Any] | None:
+    """Return all that the traces of a family have in common, or None if a trace can belong to none.
+
+    Their batches differ only in their shapes. A text, a flag or a number may choose state that no witness has read.
+    """
     before, after = (watch_of(snapshot, names, lifted) for snapshot in (trace.before, trace.after))
     formulas = [formula for phase in trace.phases for formula in phase.formulas]
     operands = leaves_of([(formula.args, formula.options) for formula in formulas])
@@ -105,7 +108,8 @@ def _traits(trace: Trace, names: frozenset[str], lifted: frozenset[str]) -> list
         [trace.before.path_of(phase.scheduler) if phase.scheduler else None for phase in trace.phases],
         [*(formula.function for formula in formulas), *filter(callable, operands)],
         [(use.path, bool(use.key), use.advances) for use in trace.generators],
-        trace.outcomes,
+        [trace.outcomes, origin.texts, [part for part in form if isinstance(part, str)]],
+        [guard.expected for phase in trace.phases for guard in phase.guards],
     ]
 
 

@@ -42,6 +42,10 @@ _SEQUENCES = list, collections.deque
 _INDEXED = tuple, *_SEQUENCES
 _USUAL_LEAVES = {bool, int, float, str, type(None)}
 _GENERATORS = random.Random, np.random.Generator, np.random.RandomState
+_WITHOUT_HIDDEN_DATA = (
+    *(dict, set, *_INDEXED, np.ndarray, type, property, weakref.ref, torch.dtype, torch.device, torch.Generator),
+    *(types.CellType, types.MethodType, types.BuiltinFunctionType),
+)
 _CLOSED = logging.Logger, io.IOBase, types.ModuleType
 
 ABSENT: Any = object()
@@ -184,6 +188,15 @@ def is_leaf(value: Any) -> bool:
     if type(value) in _USUAL_LEAVES or isinstance(value, (dict, torch.Tensor)):
         return type(value) in _USUAL_LEAVES or type(value) is Number
     return is_scalar(value) or bool(numbers_in(value)) or type(value) is tuple and all(map(is_scalar, value))
+
+
+def is_opaque(thing: Any) -> bool:
+    """Report whether an object may have data that no place of a snapshot shows."""
+    if isinstance(thing, (torch.utils.data.Dataset, torch.utils.data.DataLoader, Iterator, *_GENERATORS)):
+        return True
+    if is_leaf(thing) or isinstance(thing, _WITHOUT_HIDDEN_DATA) or type(thing) is object:
+        return False
+    return is_of_library(type(thing)) and not isinstance(getattr(thing, "__dict__", None), dict)
 
 
 def has_tensor_rates(scheduler: Any) -> bool:

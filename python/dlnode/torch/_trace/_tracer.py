@@ -109,7 +109,7 @@ class Tracer:
         self._widenings: list[Moment] = []  # before each trace that has read places which no earlier one has
         self._wanted: Outcomes = {}  # for the batch that is being taken
         self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by form
-        self._witnesses: list[tuple[Trace, _kept.Family, set[Any]]] = []  # each with the forms that it has given
+        self._witnesses: list[tuple[Trace, _kept.Family, list[Any]]] = []  # with its form, and those adopted since
         self._recorded_texts: set[tuple[Any, ...]] = set()  # each with the form of its batch
         self._placeholders: dict[Variable, Any] = {}
         self._misses, self._cause = 0, ""
@@ -260,7 +260,7 @@ class Tracer:
         """Take the traces for a form from the families that are known to hold."""
         for witness, family, forms in self._witnesses:
             if form in family.members and form not in forms:
-                forms.add(form)
+                forms.append(form)
                 self.forms.add(form)
                 for trace, origin in family.traces_for(form, witness, self.origins[witness]):
                     self.origins[trace] = origin
@@ -271,7 +271,7 @@ class Tracer:
         if len(self.forms) == 1 and not self._witnesses:
             return
         traces = [(form, x, self.origins[x]) for form, pairs in self._cached.items() for x, _ in pairs]
-        witnesses = ((witness, family) for witness, family, _ in self._witnesses)
+        witnesses = ((forms[0], x, self.origins[x], family) for x, family, forms in self._witnesses)
         _kept.keep(self.experience.families, traces, witnesses, self.names, self.subject.lifted)
 
     def _extend_steady_trace(self, batch: Batch) -> None:
@@ -470,9 +470,10 @@ class Tracer:
             cached = []
         elif trace.structure in experience.trusted and not recording.obstacle and not self._unforeseen:
             cached.append((trace, trace.before))
-            families = (family for family in experience.families if family.has_witness(trace, form, lifted))
+            origin = self.origins[trace]
+            families = (family for family in experience.families if family.has_witness(form, trace, origin, lifted))
             known = [family for _, family, _ in self._witnesses]
-            self._witnesses += ((trace, family, {form}) for family in families if family not in known)
+            self._witnesses += ((trace, family, [form]) for family in families if family not in known)
         self._cached[form] = cached[-_MOST_TRACES:]
         if len(self._cached) > _MOST_TRACES:
             del self._cached[next(iter(self._cached))]

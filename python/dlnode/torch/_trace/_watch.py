@@ -20,6 +20,7 @@ from dlnode.torch._trace._reach import (
     Snapshot,
     checksum,
     is_leaf,
+    is_opaque,
     is_small,
     numbers_in,
     restore_all,
@@ -115,10 +116,11 @@ class Watch:
 
     @functools.cached_property
     def is_complete(self) -> bool:
-        """Whether its signature and its checksums describe all of its containers and arrays."""
+        """Whether its signature and its checksums describe all that it leads to."""
         sets = (holder.container for holder in self._whole if isinstance(holder.container, set))
         has_items = all(holder.length <= MOST_ITEMS for holder in self._whole) and all(map(is_small, sets))
-        return has_items and None not in self.checksums
+        values = (place.value for holder in self._holders for place in holder.places)
+        return has_items and None not in self.checksums and not any(map(is_opaque, values))
 
     def assignments(self) -> list[Change]:
         """Return all that `is_current` would notice."""
