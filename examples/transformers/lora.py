@@ -21,13 +21,13 @@ parser.add_argument("--model", default="HuggingFaceTB/SmolLM2-135M-Instruct")
 parser.add_argument("--chats", type=Path, default=Path(__file__).parent.parent / "synthetic-chats.jsonl")
 parser.add_argument("--output", default="lora")
 parser.add_argument("--steps", type=int, default=100)
-parser.add_argument("--device", default="cpu")
+parser.add_argument("--device")
 parser.add_argument("--hosts", type=lambda text: text.split(","))
 parser.add_argument("--nodes", type=int)
 parser.add_argument("--dir")
 parser.add_argument("--eager", action="store_true")
 arguments = parser.parse_args()
-if arguments.eager and arguments.device != "cpu":
+if arguments.eager and arguments.device not in (None, "cpu"):
     parser.error("--eager runs only on the CPU")
 
 tokenizer = transformers.AutoTokenizer.from_pretrained(arguments.model)

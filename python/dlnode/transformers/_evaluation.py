@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from dlnode._refusals import TranslationError
-from dlnode.torch import Cluster
 from dlnode.torch._frameworks._ahead import Ahead, Item
 from dlnode.torch._frameworks._attributes import Unwatched, View, assigned
 from dlnode.transformers import _private, _steps
@@ -21,13 +20,11 @@ class _Note(NamedTuple):
 class Evaluation:
     """A step includes `preprocess_logits_for_metrics`, so that only what that returns has to travel.
 
-    Evaluation changes no weight. So if the nodes cannot compute a step, Transformers does. `on_obstacle` learns why.
+    Evaluation changes no weight. So if the nodes cannot compute a step, Transformers does.
     """
 
-    def __init__(
-        self, trainer: Any, cluster: Cluster, loader: Any, is_loss_only: bool, on_obstacle: Callable[[str], None]
-    ) -> None:
-        self._trainer, self._cluster, self._on_obstacle = trainer, cluster, on_obstacle
+    def __init__(self, trainer: Any, loader: Any, is_loss_only: bool, tell: Callable[[str], None]) -> None:
+        self._trainer, self._tell = trainer, tell
         self._predict, self._preprocess = trainer.prediction_step, trainer.preprocess_logits_for_metrics
         self._compute: Callable[[Any], Any] | None = None  # with the options that the loop gives `prediction_step`
         self._awaited: Item[_Note] | None = None  # that the loop has got, until it asks for the result
@@ -58,11 +55,11 @@ class Evaluation:
 
     def _call(self, batches: Iterable[Any]) -> Any:
         assert self._compute, "the loop has asked for a result"
-        return self._cluster.evaluate(_steps.step_of(self._trainer, self._compute), batches)
+        return self._trainer.cluster.evaluate(_steps.step_of(self._trainer, self._compute), batches)
 
     def _become_local(self, obstacle: str) -> None:
         self._is_local = True
-        self._on_obstacle(obstacle)
+        self._tell(f"Transformers evaluates on this machine, since the nodes cannot: {obstacle}")
 
     # What the loop calls
 

@@ -11,6 +11,7 @@ import transformers
 from dlnode.torch._frameworks._attributes import View, assigned
 
 OLDEST, NEWEST = "5.5", "5.27"  # the supported releases of Transformers
+FINISHES_STREAMS = "5.27"  # from this one on, the last microbatch of a stream is known to end its update
 
 LOOPS = "train", "_inner_training_loop", "_run_epoch"  # the methods of Trainer that lead to a step, each by the next
 

@@ -12,15 +12,19 @@ from dlnode.torch import Cluster
 from dlnode.transformers import _private
 
 
+def is_older_than(release: str) -> bool:
+    return bool(Version(transformers.__version__).release < Version(release).release)
+
+
 def require_supported_release() -> None:
-    if Version(transformers.__version__).release < Version(_private.OLDEST).release:
+    if is_older_than(_private.OLDEST):
         wanted = f"Transformers {_private.OLDEST} or later"
         raise ImportError(f"dlnode.transformers needs {wanted}, and this is {transformers.__version__}")
 
 
 def require_support(trainer: Any, cluster: Cluster) -> None:
     """Raise one TranslationError that names all obstacles."""
-    if obstacles := [*_of_placement(trainer, cluster), *_of_model(trainer), *_of_code(trainer)]:
+    if obstacles := [*_of_placement(trainer, cluster), *_of_model(trainer), *_of_data(trainer), *_of_code(trainer)]:
         raise TranslationError(*obstacles)
 
 
@@ -56,6 +60,13 @@ def _of_model(trainer: Any) -> Iterator[str]:
         yield "use_liger_kernel: the nodes have their own kernels. Remove it"
     if getattr(trainer.args, "activation_offloading", False):
         yield "activation_offloading: the nodes plan their own memory. Remove it"
+
+
+def _of_data(trainer: Any) -> Iterator[str]:
+    is_stream = trainer.train_dataset is not None and not hasattr(trainer.train_dataset, "__len__")
+    if is_stream and trainer.args.gradient_accumulation_steps > 1 and is_older_than(_private.FINISHES_STREAMS):
+        wanted = f"Transformers {_private.FINISHES_STREAMS} or later"
+        yield f"gradient_accumulation_steps: a dataset without a length needs {wanted} for that"
 
 
 def _of_code(trainer: Any) -> Iterator[str]:

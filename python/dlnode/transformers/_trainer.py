@@ -37,7 +37,7 @@ class Trainer(_private.Trainer):
         self.cluster = cluster or Cluster(device="cuda" if self.args.device.type == "cuda" else None)
         self._closes_cluster = cluster is None
         self._running_epoch: Any = None
-        self._told_obstacles = set[str]()
+        self._told = set[str]()
 
     def train(self, *arguments: Any, **options: Any) -> Any:
         """As `transformers.Trainer.train`.
@@ -57,13 +57,13 @@ class Trainer(_private.Trainer):
         if self._running_epoch:
             self._running_epoch.end_call()
         is_loss_only = self.args.prediction_loss_only if prediction_loss_only is None else prediction_loss_only
-        evaluation = Evaluation(self, self.cluster, dataloader, is_loss_only, self._tell)
+        evaluation = Evaluation(self, dataloader, is_loss_only, self._tell)
         with self._using_cluster(), evaluation.running() as loader:
             return super().evaluation_loop(loader, description, prediction_loss_only, *more, **options)
 
     @contextlib.contextmanager
     def _around_epoch(self, model: Any, loader: Any, schedule: _private.Schedule) -> Iterator[None]:
-        epoch = Epoch(self, self.cluster, model, loader, schedule)
+        epoch = Epoch(self, model, loader, schedule, self._tell)
         with assigned(self, _running_epoch=Unwatched(epoch)), epoch.running():
             yield
 
@@ -73,7 +73,7 @@ class Trainer(_private.Trainer):
         with self.cluster if self._closes_cluster else contextlib.nullcontext(), assigned(self, _closes_cluster=False):
             yield
 
-    def _tell(self, obstacle: str) -> None:
-        if obstacle not in self._told_obstacles:
-            self._told_obstacles.add(obstacle)
-            say(f"Transformers evaluates on this machine, since the nodes cannot: {obstacle}")
+    def _tell(self, text: str) -> None:
+        if text not in self._told:
+            self._told.add(text)
+            say(text)

@@ -30,12 +30,15 @@ class _Microbatch(NamedTuple):
 
 
 class Epoch:
-    def __init__(self, trainer: Any, cluster: Cluster, model: Any, loader: Any, schedule: _private.Schedule) -> None:
+    def __init__(
+        self, trainer: Any, model: Any, loader: Any, schedule: _private.Schedule, tell: Callable[[str], None]
+    ) -> None:
+        cluster: Cluster = trainer.cluster
         self._trainer, self._model, self._schedule = trainer, model, schedule
         self._read_update, self._padding = trainer.get_batch_samples, Padding(trainer, trainer.training_step)
         self._batches: Iterator[Any] = iter(())  # the loop's iterator, once it has asked for an update
         self._updating = contextlib.ExitStack()  # has the stand-ins of an update until `on_step_end`
-        self._pauses = _pauses(trainer, cluster)
+        self._pauses = _pauses(trainer, cluster, tell)
         call = functools.partial(cluster.train, _steps.step_of(trainer, _microbatch_of(trainer, model)))
         data = getattr(loader, "dataset", None), getattr(loader, "collate_fn", None)
         self._ahead = Ahead(call, self._items(), _steps.view_of(trainer), data)
@@ -116,7 +119,7 @@ def _microbatch_of(trainer: Any, model: Any) -> Callable[..., Any]:
     return compute
 
 
-def _pauses(trainer: Any, cluster: Cluster) -> list[int]:
+def _pauses(trainer: Any, cluster: Cluster, tell: Callable[[str], None]) -> list[int]:
     """Return the intervals, in updates, at which the loop needs the model. A call ends at each of them.
 
     The loop may use the model at any other time too, but this machine then repeats the steps of the nodes.
@@ -128,20 +131,22 @@ def _pauses(trainer: Any, cluster: Cluster) -> list[int]:
     if args.save_strategy == IntervalStrategy.STEPS:
         intervals.append(state.save_steps)
     if cluster.machines == 1:  # or a further end of a call would change the model
-        if _names_the_model(trainer, "on_step_begin", "on_step_end"):
-            intervals.append(1)
-        if args.logging_strategy == IntervalStrategy.STEPS and _names_the_model(trainer, "on_log"):
-            intervals.append(state.logging_steps)
+        events = {"on_step_begin": 1, "on_step_end": 1}
+        if args.logging_strategy == IntervalStrategy.STEPS:
+            events["on_log"] = state.logging_steps
+        for event, interval in events.items():
+            for name, method in _support.handlers(trainer, event):
+                if word := _trained_name_in(method):
+                    intervals.append(interval)
+                    tell(f"{name} names {word}, so the nodes wait for Python before each call of it")
     return [interval for interval in intervals if interval > 0]
 
 
-def _names_the_model(trainer: Any, *events: str) -> bool:
-    """Report whether the code of a user's callback for some events names the model, the optimizer or the data."""
-    for _, method in _support.handlers(trainer, *events):
-        code = getattr(method, "__code__", None)
-        if code and not method.__module__.startswith("transformers."):
-            names = names_of(code)
-            keys = (text for text in code.co_consts if isinstance(text, str) and text.isidentifier())
-            if any(map(_TRAINED.search, (*names.variables, *names.attributes, *keys))):
-                return True
-    return False
+def _trained_name_in(method: Any) -> str | None:
+    """Return a name in a method of the user's that suggests the model, the optimizer or the data."""
+    code = getattr(method, "__code__", None)
+    if not code or method.__module__.startswith("transformers."):
+        return None
+    names = names_of(code)
+    keys = (text for text in code.co_consts if isinstance(text, str) and text.isidentifier())
+    return min(filter(_TRAINED.search, (*names.variables, *names.attributes, *keys)), default=None)

@@ -32,6 +32,7 @@ def test_lora_on_a_llama_with_uneven_lengths(tmp_path: Path) -> None:
     assert files(tmp_path / "dlnode") == files(tmp_path / "own")
 
 
+@pytest.mark.long
 def test_sft_trainer_of_trl(tmp_path: Path) -> None:
     import trl
 
@@ -39,6 +40,7 @@ def test_sft_trainer_of_trl(tmp_path: Path) -> None:
     assert {"entropy", "num_tokens", "eval_mean_token_accuracy"} <= set().union(*got.state.log_history)
 
 
+@pytest.mark.long
 def test_distilbert_with_metrics_stops_early_and_loads_the_best_model(tmp_path: Path) -> None:
     got, _ = compare(trainers.classification, tmp_path)
     assert got.state.best_global_step < got.state.global_step < got.state.max_steps

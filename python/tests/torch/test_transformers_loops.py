@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 import torch
 import transformers
-from dlnode.transformers import Cluster, TranslationError
+from dlnode.transformers import Cluster, TranslationError, _private, _support
 from loops import assert_same, batches, copied, seed
 from loops import compare as compare_loops
 from trainers import assert_same_logs, compare, logs_of, points, regression
@@ -56,6 +56,7 @@ def test_callbacks_get_the_same_events_and_may_evaluate_save_and_stop_at_any_ste
     assert_same(*saved)
 
 
+@pytest.mark.long
 def test_a_callback_may_read_and_change_the_model_at_each_step(tmp_path: Path) -> None:
     class Shrinker(transformers.TrainerCallback):
         def on_step_end(self, args: Any, state: Any, control: Any, **objects: Any) -> None:
@@ -65,6 +66,7 @@ def test_a_callback_may_read_and_change_the_model_at_each_step(tmp_path: Path) -
     compare(lambda *given: trained(regression(*given, {"max_steps": 3}, callbacks=[Shrinker])), tmp_path)
 
 
+@pytest.mark.long
 def test_a_subclass_may_override_the_step_read_the_counters_and_log(tmp_path: Path) -> None:
     class Annealing(transformers.Trainer):
         def compute_loss(self, model: Any, inputs: Any, return_outputs: bool = False, **_: Any) -> Any:
@@ -83,6 +85,7 @@ def test_a_subclass_may_override_the_step_read_the_counters_and_log(tmp_path: Pa
     assert sum("penalty" in logs for logs in got.state.log_history) == 6
 
 
+@pytest.mark.long
 def test_a_stream_that_ends_within_an_update_and_a_scheduler_that_follows_the_metric(tmp_path: Path) -> None:
     class Stream(torch.utils.data.IterableDataset):
         def __init__(self) -> None:
@@ -99,6 +102,10 @@ def test_a_stream_that_ends_within_an_update_and_a_scheduler_that_follows_the_me
         "lr_scheduler_type": "reduce_lr_on_plateau",
         "lr_scheduler_kwargs": {"patience": 0, "threshold": 1, "mode": "min"},
     }
+    if _support.is_older_than(_private.FINISHES_STREAMS):
+        with pytest.raises(TranslationError, match="gradient_accumulation_steps: a dataset without a length"):
+            regression(dlnode.transformers.Trainer, tmp_path, settings, train_dataset=Stream()).train()
+        settings["gradient_accumulation_steps"] = 1
     got, _ = compare(lambda *given: trained(regression(*given, settings, train_dataset=Stream())), tmp_path)
     assert len({logs["learning_rate"] for logs in got.state.log_history if "loss" in logs}) > 1
 
@@ -138,6 +145,7 @@ def test_evaluate_and_predict_give_the_metrics_all_their_inputs(tmp_path: Path, 
     assert "evaluates on this machine" not in capsys.readouterr().err
 
 
+@pytest.mark.long
 def test_transformers_evaluates_what_the_nodes_cannot(tmp_path: Path, capsys: Any) -> None:
     def program(kind: Any) -> Any:
         seed()
@@ -148,6 +156,7 @@ def test_transformers_evaluates_what_the_nodes_cannot(tmp_path: Path, capsys: An
     assert capsys.readouterr().err.count("evaluates on this machine, since the nodes cannot: ") == 1
 
 
+@pytest.mark.long
 def test_an_error_of_the_loader_comes_at_its_step(tmp_path: Path) -> None:
     def program(kind: Any) -> Any:
         calls = iter(range(4))
@@ -166,6 +175,7 @@ def test_an_error_of_the_loader_comes_at_its_step(tmp_path: Path) -> None:
     assert_same(program(dlnode.transformers.Trainer), program(transformers.Trainer))
 
 
+@pytest.mark.long
 def test_machines_pools_the_batches_as_for_a_step_function(tmp_path: Path) -> None:
     seed()
     settings = {"train_sampling_strategy": "sequential", "optim": "sgd", "lr_scheduler_type": "constant"}
@@ -245,6 +255,7 @@ def test_a_callback_cannot_change_unseen_what_is_used_ahead(tmp_path: Path, read
 # accelerate
 
 
+@pytest.mark.long
 def test_a_loop_of_accelerate_with_accumulation_needs_only_a_step_function() -> None:
     """The last update of each epoch has one batch in place of three."""
 

@@ -91,6 +91,7 @@ def test_what_may_notice_the_padding_gets_none(tmp_path: Path) -> None:
     assert padding_of(model, tmp_path)(packed) is packed
 
 
+@pytest.mark.long
 def test_predictions_for_each_token_have_the_length_of_their_batch(tmp_path: Path, capsys: Any) -> None:
     seed()
     model, data = llama(), [{"input_ids": text} for text in texts(4)]
