@@ -219,14 +219,25 @@ def test_all_known_obstacles_are_named_at_once(tmp_path: Path) -> None:
     assert all(map(str.startswith, caught.value.parts, names))
 
 
-def test_a_step_cannot_read_what_only_the_loop_knows(tmp_path: Path) -> None:
-    class Impatient(dlnode.transformers.Trainer):
+@pytest.mark.parametrize(
+    ("act", "cause"),
+    [
+        (lambda trainer: len(trainer.state.log_history), "reads state.log_history"),
+        (lambda trainer: trainer.control.should_log, "reads control.should_log"),
+        (lambda trainer: setattr(trainer.control, "should_save", True), "changes control.should_save"),
+        (lambda trainer: setattr(trainer.data_collator, "scale", 2), "changes data_collator.scale"),
+        (lambda trainer: trainer.train_dataset.pop(), "calls train_dataset.pop"),
+    ],
+)
+def test_a_step_cannot_use_what_belongs_to_the_loop(tmp_path: Path, act: Any, cause: str) -> None:
+    class Meddling(dlnode.transformers.Trainer):
         def compute_loss(self, model: Any, inputs: Any, **_: Any) -> Any:
-            return model(**inputs)["loss"] * len(self.state.log_history)
+            act(self)
+            return model(**inputs)["loss"]
 
-    trainer = regression(Impatient, tmp_path)
+    trainer = regression(Meddling, tmp_path)
     before = copied(trainer.model.state_dict())
-    with pytest.raises(TranslationError, match=r"log_history\)`: the step reads state.log_history"):
+    with pytest.raises(TranslationError, match=rf"test_transformers_loops.py:\d+ .*: the step {cause}"):
         trainer.train()
     assert_same(trainer.model.state_dict(), before, tolerance=0)
 
