@@ -27,7 +27,7 @@ from dlnode._run._workspace import replace_file
 from dlnode._walk import nested_code
 from dlnode.keras import _optimizer, _private
 from dlnode.keras._converted import CHUNK_VALUES, Converted
-from dlnode.keras._data._batches import are_arrays, flatten, to_numpy
+from dlnode.keras._data._batches import are_arrays, flatten, is_sparse_tensor, to_numpy
 from dlnode.keras._objects import changed_arguments
 from dlnode.keras._table import _objectives
 
@@ -172,8 +172,8 @@ def _weighting(model: Any, job: Json) -> str:
     if _private.is_built_in(model.train_step):
         return "samples"
     file = from_text(job["program"]["steps"])
-    step = next(step for step in file["steps"] if step["kind"] == "train")
-    trackers = {number for number, variable in enumerate(file["state"]) if variable["role"] == "metric"}
+    step: Json = next((step for step in file["steps"] if step["kind"] == "train"), {"logs": []})
+    trackers = {number for number, variable in enumerate(file["state"]) if variable.get("role") == "metric"}
     if "loss" not in step["logs"]:
         return ""
     if not _depends_on(step["function"], trackers, len(file["state"]) + step["logs"].index("loss")):
@@ -237,7 +237,7 @@ def _scored_set(run: Path, t: Converted, job: Json) -> str:
     hashed = hashlib.sha256(repr((steps, weights)).encode())
     if are_arrays(data.given.x):
         parts = data.given.x, data.given.y, data.given.weight
-        arrays = [np.atleast_1d(to_numpy(array)) for part in parts for array in flatten(part) if array is not None]
+        arrays = [array for part in parts for array in flatten(part) if array is not None]
     elif data.is_fed:
         return ""
     else:
@@ -250,8 +250,9 @@ def _scored_set(run: Path, t: Converted, job: Json) -> str:
 
 
 def _chunks(array: Any) -> Iterator[bytes]:
-    """Yield the values of an array in parts, in a form that does not depend on its type."""
-    rows = max(1, CHUNK_VALUES // max(1, array[:1].size))
-    for start in range(0, len(array), rows):
-        part = array[start : start + rows]
+    """Yield the values of an array in parts, in a form that does not depend on its type. It may exceed the memory."""
+    array = to_numpy(array) if is_sparse_tensor(array) else array
+    rows = max(1, CHUNK_VALUES // max(1, math.prod(array.shape[1:])))
+    for start in range(0, array.shape[0], rows):
+        part = to_numpy(getattr(array, "iloc", array)[start : start + rows])
         yield part.astype("<f4").tobytes() if part.dtype.kind in "biuf" else repr(part.tolist()).encode()
