@@ -56,7 +56,7 @@ class Page:
         self._evaluated: dict[str, float] = {}  # since the last epoch
         self._names: list[str] = []  # of all results
         self._optimizers: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()  # in their order
-        self._has_layers = self._is_opened = False
+        self._has_layers = self._is_opened = self._is_broken = False
         workspace.before_discarding = self.logbook.keep_journals
 
     def begin_call(self, step: Callable[[Any], Any], batches: Any, is_training: bool) -> None:
@@ -72,8 +72,8 @@ class Page:
             with contextlib.closing(call.results()) as results:
                 rate = None
                 for result in results:
-                    if tally is self._tally:
-                        self._add(tally, call, result, rate)
+                    if tally is self._tally and not self._is_broken:
+                        self._try_to_add(tally, call, result, rate)
                     yield result
                     rate = _model.rate_of(tally.optimizers)  # before the next step, which may go on to change it
         finally:
@@ -83,6 +83,13 @@ class Page:
     def close(self, error: BaseException | None) -> None:
         self._end_call()
         self.logbook.close(error)
+
+    def _try_to_add(self, tally: _Tally, call: Call, result: Any, rate: float | None) -> None:
+        try:
+            self._add(tally, call, result, rate)
+        except Exception as error:  # a result may be any object of the user's, and the page must not end the training
+            self._is_broken = True
+            say(f"the live page will show no further results: {error!r}")
 
     def _add(self, tally: _Tally, call: Call, result: Any, rate: float | None) -> None:
         assert call.taken and call.jobs.nodes, "they have given the result"
