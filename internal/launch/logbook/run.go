@@ -33,32 +33,42 @@ func (b *Book) run() observe.Run {
 // fromJournals returns a run whose parts have the curves. The client has only amended them.
 func (b *Book) fromJournals() observe.Run {
 	first := b.parts[0].run
-	r := observe.Run{Layers: first.Layers, Settings: first.Settings, Given: first.Given, Progress: &observe.Progress{Epoch: 1}}
+	r := observe.Run{Layers: first.Layers, Settings: first.Settings, Given: first.Given}
+	r.Progress = &observe.Progress{Epoch: 1}
 	var steps curve
-	var start float64 // of a part
 	for i, p := range b.parts {
-		end := b.endOf(i)
-		for j := 0; p.run.Steps != nil && j < len(p.run.Steps.Step) && p.Step+p.run.Steps.Step[j] <= end; j++ {
-			s := p.run.Steps
-			means := map[string]mean{lossName: {float64(s.Loss[j]), 1}}
-			steps.add(point{step: p.Step + s.Step[j], at: start + s.At[j], rate: s.Rate[j], world: s.World[j], means: means})
+		if p.history == nil {
+			continue
 		}
+		start, end := r.Progress.At, b.endOf(i)
+		p.addSteps(&steps, start, end)
 		for _, e := range p.run.Epochs {
-			if e.Step, e.At = p.Step+e.Step, start+e.At; e.Step <= end {
+			e.Step, e.At = p.Step+e.Step, start+e.At
+			if e.Step <= end {
 				r.Epochs = append(r.Epochs, e)
 			}
 		}
-		r.Events = append(r.Events, p.events(i, start, func(e observe.Event) uint64 { return min(p.Step+e.Step, end) })...)
-		if p.history != nil {
-			progress := p.progress()
-			progress.Step, progress.Steps, progress.At = min(p.Step+progress.Step, end), p.Step+progress.Steps, start+progress.At
-			r.Progress, start = &progress, progress.At
-			r.Scalars, r.Legend = addMetrics(r.Scalars, r.Legend, p.run.Legend)
-		}
+		stepOf := func(e observe.Event) uint64 { return min(p.Step+e.Step, end) }
+		r.Events = append(r.Events, p.events(i, start, stepOf)...)
+		own := p.progress()
+		own.Step, own.Steps, own.At = min(p.Step+own.Step, end), p.Step+own.Steps, start+own.At
+		r.Progress = &own
+		r.Scalars, r.Legend = addMetrics(r.Scalars, r.Legend, p.run.Legend)
 	}
 	r.Steps = steps.columns()
 	r.Epochs = b.amended(r.Epochs, r.Legend, func(e entry) float64 { return steps.timeOf(e.Step) })
 	return r
+}
+
+// addSteps adds the steps of a part to a curve, up to a step. start is the time at which its own clock begins.
+func (p *part) addSteps(c *curve, start float64, end uint64) {
+	s := cmp.Or(p.run.Steps, &observe.Steps{})
+	for i, step := range s.Step {
+		if p.Step+step <= end {
+			means := map[string]mean{lossName: {float64(s.Loss[i]), 1}}
+			c.add(point{step: p.Step + step, at: start + s.At[i], rate: s.Rate[i], world: s.World[i], means: means})
+		}
+	}
 }
 
 // endOf returns the last step of a part that counts. Its nodes may have been ahead of the client.

@@ -117,7 +117,8 @@ class Run {
 
   takeEpochs(epochs) {
     const all = new Map(this.epochs.map((e) => [e.epoch, e]));
-    for (const e of epochs) all.set(e.epoch, { ...e, values: numbers(e.values), learning_rate: number(e.learning_rate) });
+    for (const e of epochs)
+      all.set(e.epoch, { ...e, values: numbers(e.values), learning_rate: number(e.learning_rate) });
     this.epochs = [...all.values()].sort((a, b) => a.epoch - b.epoch);
   }
 
