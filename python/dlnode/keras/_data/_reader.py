@@ -32,7 +32,7 @@ class ArrayBatches(keras.utils.PyDataset):
 
     def __init__(self, data: Batch, batch_size: int, shuffle: bool) -> None:
         super().__init__()
-        self.data, self.batch_size, self.shuffle = sliceable(data).map(_indexable), batch_size, shuffle
+        self.data, self.batch_size, self.shuffle = sliceable(data).map(indexable), batch_size, shuffle
         self.order = np.arange(count_samples(data))
         self.random = np.random.default_rng(_private.seed())
 
@@ -47,7 +47,7 @@ class ArrayBatches(keras.utils.PyDataset):
         return keras.utils.pack_x_y_sample_weight(*batch)
 
 
-def _indexable(array: Any) -> Any:
+def indexable(array: Any) -> Any:
     if hasattr(array, "tocsr"):  # SciPy
         return array.tocsr()
     is_tensor = keras.ops.is_tensor(array) or type(array).__module__.startswith(("tensorflow", "jax"))
