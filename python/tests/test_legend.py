@@ -178,5 +178,5 @@ def test_the_loss_of_a_custom_step_is_a_running_mean_only_if_a_metric_gives_it(t
 def test_the_set_does_not_depend_on_how_its_inputs_are_held(tmp_path):
     sparse = pytest.importorskip("scipy.sparse")
     model, x, y = regression()
-    forms = x, x.astype("float64"), sparse.coo_matrix(x), keras.ops.convert_to_tensor(x)
+    forms = x, x.astype("float64"), sparse.csr_matrix(x), keras.ops.convert_to_tensor(x)
     assert len({legend_of(tmp_path / str(i), model, form, y)["set"] for i, form in enumerate(forms)}) == 1
