@@ -1,6 +1,7 @@
 """What a call saves itself changes no result: traces of earlier calls, dry recordings, and patterns of optimizers."""
 
 import contextlib
+import functools
 import gc
 import queue
 import sys
@@ -63,10 +64,10 @@ def test_a_later_call_traces_one_of_its_known_shapes(recordings: Any) -> None:
     def program(cluster: Any) -> Any:
         own, step = regression()
         scheduler = optim.lr_scheduler.ExponentialLR(own.optimizer, 0.9)
-        seen = []
+        seen, factors = [], {1.0}
         for lengths in (2, 2, 3, 4, 5), (4, 2, 6, 5), (6, 3, 2):
             recordings.clear()
-            seen += cluster.train(lambda x: (step(x), scheduler.step()), of_lengths(*lengths))
+            seen += cluster.train(lambda x: (step(x * max(factors)), scheduler.step()), of_lengths(*lengths))
             traced.append([shape[1] for _, shape in recordings])
         return seen, own.state, scheduler.last_epoch
 
@@ -171,13 +172,13 @@ def test_python_computes_only_a_few_samples_of_a_large_step(recordings: Any, mon
     monkeypatch.setattr(_attempts, "_MOST_BYTES", 8000)
 
     def program(cluster: Any) -> Any:
-        own, step = regression()
+        (own, step), say_once = regression(), functools.cache(lambda: print("a library's warning"))
 
         def checking(x: torch.Tensor) -> Any:
             assert x.isfinite().all()
-            return step(x)
+            return step(x), say_once()
 
-        return [loss for loss in cluster.train(checking, of_lengths(5, 5, 6, size=32))], own.state
+        return [loss for loss, _ in cluster.train(checking, of_lengths(5, 5, 6, size=32))], own.state
 
     compare(program)
     assert {shape[0] for is_dry, shape in recordings if not is_dry} == {4}

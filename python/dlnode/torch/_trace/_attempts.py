@@ -109,8 +109,11 @@ class Attempts:
         self.experience.say_once("this step cannot be traced without its data, so Python computes a whole batch")
         return self._make(batch, Manner(), outcomes)
 
-    def _verify(self, few: Batch) -> Outcomes | None:
-        """Check the step on few samples, and undo it. Return the outcomes of its conditions if all is well."""
+    def _verify(self, few: Batch, is_first: bool = True) -> Outcomes | None:
+        """Check the step on few samples, and undo it. Return the outcomes of its conditions if all is well.
+
+        A first call may print a warning or import a module. No plain call can repeat that, so it verifies nothing.
+        """
         try:
             recording, trace = self._make(few, Manner(), self._arguments[0])
             try:
@@ -120,7 +123,7 @@ class Attempts:
                 recording.close()
         except Exception:  # the step may need its whole batch, whose recording then raises any true error
             return None
-        return trace.outcomes
+        return self._verify(few, is_first=False) if is_first and not recording.is_repeatable else trace.outcomes
 
     def _shortcut(self, batch: Batch, manner: Manner, outcomes: Outcomes) -> Made | None:
         """Return None, and leave Python as it was, unless the trace has a verified structure."""

@@ -119,7 +119,8 @@ class Watch:
         """Whether its signature and its checksums describe all that it leads to."""
         sets = (holder.container for holder in self._whole if isinstance(holder.container, set))
         has_items = all(holder.length <= MOST_ITEMS for holder in self._whole) and all(map(is_small, sets))
-        values = (place.value for holder in self._holders for place in holder.places)
+        holders = (holder for holder in self._holders if not isinstance(holder.container, Contents))
+        values = (place.value for holder in holders for place in holder.places)
         return has_items and None not in self.checksums and not any(map(is_opaque, values))
 
     def assignments(self) -> list[Change]:
