@@ -19,6 +19,9 @@ from dlnode.torch._nests import map_leaves
 from dlnode.torch._private import version_of
 from dlnode.torch._trace._reach import not_watching
 
+# The words of the refusals after which earlier results, or the state that hooks have left, may be wrong.
+_OF_CHANGED_STATE = "has changed", "the body of the loop"
+
 
 class _Fetched(NamedTuple):
     value: tuple[Any, int, int]  # the batch, its index and that of its loader
@@ -40,7 +43,8 @@ class _Fetcher:
     def __init__(self, step: Step, call: Callable[..., Any], fetcher: Any) -> None:
         self.step, self.fetcher = step, fetcher
         self.skipped = contextlib.ExitStack()  # the hooks that Lightning must not repeat for the present batch
-        self.ahead = Ahead(functools.partial(call, step), self._items(), View(), _private.datasets(fetcher))
+        makers = _private.makers_of_batches(step.trainer, fetcher)
+        self.ahead = Ahead(functools.partial(call, step), self._items(), View(), makers)
         self._batch: Any = None  # the latest one that Lightning has got
         self._contents: list[tuple[Any, int]] = []  # of that batch, at that time
 
@@ -71,6 +75,8 @@ class _Fetcher:
         if changed := self.step.changed_settings():
             remedy = "Change it between two epochs"
             raise TranslationError(f"a hook changes trainer.{changed[0]}, but the nodes are ahead of it. {remedy}")
+        if replaced := self.step.outside.replaced_lists():
+            raise TranslationError(f"a hook replaces {replaced[0]} between two batches. Call its method clear")
         with not_watching(self.step.unwatched):
             return self.ahead.result()
 
@@ -81,11 +87,11 @@ class _Fetcher:
             self.ahead.end_call()
 
 
-class Evaluation(_Fetcher):
-    """One run of validation or of a test. `on_refusal` learns why Lightning must compute it itself."""
-
-    def __init__(self, trainer: Any, cluster: Cluster, hook: str, on_refusal: Callable[[Any], None]) -> None:
-        super().__init__(EvaluationStep(trainer, hook), cluster.evaluate, _private.evaluation_fetcher(trainer))
+class _EvaluationCall(_Fetcher):
+    def __init__(
+        self, trainer: Any, cluster: Cluster, fetcher: Any, hook: str, on_refusal: Callable[[Any], None]
+    ) -> None:
+        super().__init__(EvaluationStep(trainer, hook), cluster.evaluate, fetcher)
         self.hook, self.on_refusal = hook, on_refusal
         self.is_refused = self._has_result = False
 
@@ -103,8 +109,9 @@ class Evaluation(_Fetcher):
             try:
                 result = self._result()
             except TranslationError as error:
-                if self._has_result:
+                if self._has_result and any(words in str(error) for words in _OF_CHANGED_STATE):
                     raise
+                self.close()
                 self.is_refused = True
                 self.on_refusal(error)
             else:
@@ -112,6 +119,30 @@ class Evaluation(_Fetcher):
                 return replay(result, self.step.outside.targets)
         self.ahead.skip()
         return _private.evaluate(self.step.trainer, self.hook, arguments)
+
+
+class Evaluation:
+    """The fetcher of one validation or test. `on_refusal` learns why Lightning must compute it itself."""
+
+    def __init__(self, trainer: Any, cluster: Cluster, hook: str, on_refusal: Callable[[Any], None]) -> None:
+        fetcher = _private.evaluation_fetcher(trainer)
+        self._begin = functools.partial(_EvaluationCall, trainer, cluster, fetcher, hook, on_refusal)
+        self._call: _EvaluationCall | None = None  # it begins only after the hooks of the epoch's start
+        self.done = False
+
+    def __next__(self) -> tuple[Any, int, int]:
+        call = self._call = self._call or self._begin()
+        value = next(call)
+        self.done = call.done
+        return value
+
+    def output(self, arguments: Sequence[Any]) -> Any:
+        assert self._call, "Lightning has fetched a batch"
+        return self._call.output(arguments)
+
+    def close(self) -> None:
+        if self._call:
+            self._call.close()
 
 
 class _TrainingCall(_Fetcher):

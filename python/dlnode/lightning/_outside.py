@@ -46,6 +46,9 @@ class Outside:
     def loggers(self, tape: Tape) -> list[Later]:
         return [tape.later(name, is_inspectable=True) for name in self._loggers]
 
+    def replaced_lists(self) -> list[str]:
+        return [name for name, owner, key in self._places if vars(owner).get(key) is not self.targets[name]]
+
     @contextlib.contextmanager
     def recording(self, tape: Tape) -> Iterator[None]:
         """Put the stand-ins in their places."""
@@ -104,6 +107,11 @@ def names_in_methods(owners: Sequence[Any]) -> Names:
     codes = (getattr(inspect.unwrap(each), "__code__", None) for each in functions if inspect.isfunction(each))
     names = [names_of(code) for code in codes if code]
     return Names._make(frozenset().union(*(each[i] for each in names)) for i in range(len(Names._fields)))
+
+
+def note_empty_lists(module: Any) -> None:
+    """Remember them before a sanity check fills them."""
+    list(_lists(module, ()))
 
 
 def _lists(module: Any, callbacks: Sequence[Any]) -> Iterator[tuple[str, Any, str]]:

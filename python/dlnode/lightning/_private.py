@@ -15,6 +15,8 @@ from dlnode.torch._frameworks._attributes import assigned
 OLDEST, NEWEST = "2.4", "2.6"
 PACKAGES = "lightning.pytorch", "pytorch_lightning"  # they have the same code, but none of their classes in common
 
+_TRANSFER_HOOKS = "on_before_batch_transfer", "transfer_batch_to_device", "on_after_batch_transfer"
+
 
 def _unchanged(batch: Any, *_: Any, **__: Any) -> Any:
     return batch
@@ -82,8 +84,14 @@ def log_in_hook(module: Any, hook: str | None, method: str, /, *args: Any, **kwa
 # Batches
 
 
-def datasets(fetcher: Any) -> list[Any]:
-    return [loader.dataset for loader in fetcher.combined_loader.flattened if hasattr(loader, "dataset")]
+def makers_of_batches(trainer: Any, fetcher: Any) -> list[Any]:
+    """Return the parts of the loaders, and the hooks of `transfer` apart from those that follow the global step."""
+    names = "dataset", "collate_fn", "batch_sampler"
+    parts = [getattr(loader, name, None) for loader in fetcher.combined_loader.flattened for name in names]
+    owners = trainer.lightning_module, trainer.datamodule
+    hooks = (getattr(owner, name) for owner in owners if owner is not None for name in _TRANSFER_HOOKS)
+    own = (hook for hook in hooks if hasattr(hook, "__code__") and not hook.__module__.startswith(PACKAGES))
+    return [*parts, *(hook for hook in own if "global_step" not in hook.__code__.co_names)]
 
 
 def transfer(trainer: Any, batch: Any, loader: int) -> Any:

@@ -11,6 +11,7 @@ from dlnode._refusals import TranslationError, warn
 from dlnode.lightning import _private
 from dlnode.lightning._later import require_values
 from dlnode.lightning._loops import Evaluation, Training, plateau_periods
+from dlnode.lightning._outside import note_empty_lists
 from dlnode.torch import Cluster
 
 _WITHIN_UPDATE = "on_before_zero_grad", "on_before_backward", "on_after_backward", "on_before_optimizer_step"
@@ -69,6 +70,7 @@ class Strategy(_Base):
     def setup(self, trainer: Any) -> None:
         super().setup(trainer)
         self._refused, self._error = set(), None
+        note_empty_lists(self.lightning_module)
         self._run.callback(self._end_cluster)
         self._run.callback(self._end_evaluation)
         if trainer.state.fn == "fit":

@@ -153,21 +153,33 @@ def test_a_stream_without_a_length_and_a_scheduler_that_follows_a_metric(compare
 class Tested(Plain):
     __test__ = False
 
+    def __init__(self) -> None:
+        super().__init__()
+        self.outputs: list[torch.Tensor] = []
+
+    def on_test_epoch_start(self) -> None:
+        self.outputs = []
+
+    def on_test_epoch_end(self) -> None:
+        self.log("outputs", float(len(self.outputs)))
+
     def test_step(self, batch: Any, batch_idx: int, dataloader_idx: int) -> None:
-        logits = self.network(batch[0])
+        self.outputs.append(logits := self.network(batch[0]))
         self.log("accuracy", accuracy(logits, batch[1], "multiclass", num_classes=3))
         self.log("loss", functional.cross_entropy(logits, batch[1]) + dataloader_idx)
 
 
 class Listing(Tested):
     def test_step(self, batch: Any, batch_idx: int, dataloader_idx: int) -> None:
-        self.log("classes", float(len(self.network(batch[0]).argmax(1).unique())))
+        super().test_step(batch, batch_idx, dataloader_idx)
+        if batch_idx == 19:  # after the batches that are traced in advance
+            self.log("classes", float(len(self.network(batch[0]).argmax(1).unique())))
 
 
 @pytest.mark.parametrize("kind", [Tested, Listing])
 def test_a_test_runs_on_the_nodes_if_they_can_compute_it(kind: Any, capsys: Any) -> None:
     seed()
-    module, data = kind(), [loader(16), loader(24)]
+    module, data = kind(), [loader(16), loader(168)]
     trainers = (lightning.Trainer(logger=False, strategy=each, **QUIET) for each in ("auto", Strategy()))
     wanted, got = (trainer.test(module, data, verbose=False) for trainer in trainers)
     assert_same(got, wanted)
@@ -234,6 +246,25 @@ def test_what_cannot_work_is_refused_before_training(kind: Any, options: Any, me
         fit(lambda: module, tmp_path, strategy=Strategy(), **options)
     assert_same(module.state_dict(), before, 0)
     assert type(module.trainer) is lightning.Trainer
+
+
+class Scaling(lightning.Callback):
+    def __init__(self) -> None:
+        self.scale = 1.0
+
+    def collate(self, samples: Any) -> Any:
+        x, y = torch.utils.data.default_collate(samples)
+        return x * self.scale, y
+
+    def on_train_batch_end(self, *_: Any) -> None:
+        self.scale *= 2
+
+
+def test_a_change_of_what_the_collator_reads_is_refused(tmp_path: Path) -> None:
+    scaling = Scaling()
+    data = torch.utils.data.DataLoader(loader(48).dataset, 8, collate_fn=scaling.collate)
+    with pytest.raises(TranslationError, match="scale has changed between two steps"):
+        fit(Plain, tmp_path, data, callbacks=[scaling], strategy=Strategy())
 
 
 @pytest.mark.long
