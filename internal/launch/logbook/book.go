@@ -65,6 +65,7 @@ func (b *Book) add(e *entry) {
 	case "kept":
 		if p := b.lastPart(); p != nil && p.Run == e.Run && isName(e.Kept) {
 			p.Run = "" // the next run may get the same directory
+			b.vacate(b.dir.Node(e.Kept))
 			p.move(b.dir.Node(e.Kept))
 		}
 	case "step":
@@ -77,7 +78,9 @@ func (b *Book) add(e *entry) {
 }
 
 // isName reports whether a path stays in its directory. A logbook may come from someone else.
-func isName(path string) bool { return filepath.IsLocal(path) && filepath.Base(path) == path }
+func isName(path string) bool {
+	return filepath.IsLocal(path) && filepath.Base(path) == path && path != "."
+}
 
 func (b *Book) lastPart() *part {
 	if len(b.parts) == 0 {
@@ -88,16 +91,29 @@ func (b *Book) lastPart() *part {
 
 func (b *Book) addRun(e *entry) {
 	if last := b.lastPart(); isName(e.Run) && (last == nil || last.Run != e.Run) { // a later process may resume it
-		b.parts = append(b.parts, &part{entry: *e, dir: b.dir.Node("..").Node(e.Run)})
+		dir := b.dir.Node("..").Node(e.Run)
+		b.vacate(dir)
+		b.parts = append(b.parts[max(0, len(b.parts)+1-maxParts):], &part{entry: *e, dir: dir})
 	}
 }
 
-// maxMetrics limits the memory that a logbook can take. The page draws fewer.
-const maxMetrics = 64
+// These limit the memory that a logbook can take.
+const (
+	maxMetrics = 64   // the page draws fewer
+	maxParts   = 4096 // the latest ones
+)
+
+// vacate forgets the part that had a directory before another one, so that no journal is held twice.
+func (b *Book) vacate(dir rundir.Dir) {
+	b.parts = slices.DeleteFunc(b.parts, func(p *part) bool { return p.dir == dir })
+}
 
 func (b *Book) addLegend(l *legend.Legend) {
-	if l.Metrics != nil {
-		b.legend.Metrics = l.Metrics[:min(len(l.Metrics), maxMetrics)]
+	for _, m := range l.Metrics {
+		isSame := func(known legend.Metric) bool { return known.Name == m.Name }
+		if len(b.legend.Metrics) < maxMetrics && !slices.ContainsFunc(b.legend.Metrics, isSame) {
+			b.legend.Metrics = append(b.legend.Metrics, m)
+		}
 	}
 	if l.Layers != nil {
 		b.legend.Layers = l.Layers

@@ -89,11 +89,24 @@ func TestACorruptLineIsReportedAndSkipped(t *testing.T) {
 
 func TestALogbookNamesOnlyRunsBesideIt(t *testing.T) {
 	text := beginning(1)
-	for _, name := range []string{"..", "../other", "/other", "a/b", "fit-1"} {
+	for _, name := range []string{".", "..", "../other", "/other", "a/b", "fit-1"} {
 		text += fmt.Sprintf(`{"t": "run", "run": %q}`+"\n", name)
 	}
 	b := open(t, text+`{"t": "kept", "run": "fit-1", "kept": "../../other"}`+"\n")
 	if len(b.parts) != 1 || b.parts[0].dir != b.dir.Node("../fit-1") {
 		t.Errorf("the parts are %+v", b.parts)
+	}
+}
+
+func TestRepeatedRunsAndEndlessNamesTakeNoMemory(t *testing.T) {
+	var text strings.Builder
+	for i := range 2 * maxMetrics {
+		fmt.Fprintf(&text, `{"t": "run", "run": "fit-%d"}`+"\n", i%2)
+		fmt.Fprintf(&text, `{"t": "legend", "legend": {"metrics": [{"scalar": "%d", "name": "%[1]d", "key": "x"}]}}`+"\n", i)
+		fmt.Fprintf(&text, `{"t": "step", "step": %d, "values": {"x": 1}}`+"\n", i+1)
+	}
+	b := open(t, beginning(1)+text.String())
+	if columns := len(read(t, b).Steps.Values); len(b.parts) != 2 || columns >= maxMetrics {
+		t.Errorf("%d parts and %d columns, want 2 and fewer than %d", len(b.parts), columns, maxMetrics)
 	}
 }

@@ -24,7 +24,7 @@ import (
 // An entry is a line of a logbook. Its type T determines the other fields, and readers skip a type that they don't know:
 //
 //	begin   the first line: Name, and PID and Host of the client
-//	legend  Legend, whose fields replace the earlier ones as far as it has them
+//	legend  Legend, whose metrics add to the earlier ones. Its other fields replace them, as far as it has any
 //	run     from Step on, the run in the directory Run computes, which lies beside that of the logbook. With Curves,
 //	        its journals have the steps and the epochs, and its legend describes them
 //	kept    the run in Run is deleted, but its journals are in Kept, which lies in the directory of the logbook
