@@ -4,6 +4,7 @@ import collections
 import dataclasses
 import functools
 import itertools
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -62,6 +63,16 @@ def test_a_restarted_script_continues_its_run(tmp_path: Path, capsys: Any) -> No
     assert second["steps"]["step"] == [1, 2, 3, 4, 5, 6]
     assert second["steps"]["at"][0] == pytest.approx(first["steps"]["at"][0], abs=0.25)
     assert "live page" not in capsys.readouterr().err
+
+
+def test_a_second_experiment_keeps_the_curves_of_the_first(tmp_path: Path) -> None:
+    for calls in 2, 1:
+        own = trainer()
+        with Cluster(dir=tmp_path, flags=["--http=off"]) as cluster:
+            for _ in range(calls):
+                list(cluster.train(own.step, batches(2)))
+        shutil.rmtree(tmp_path / "calls")  # as when Python exits
+    assert [viewed(tmp_path / f"cluster-{number}")["progress"]["step"] for number in (1, 2)] == [4, 2]
 
 
 @pytest.mark.long

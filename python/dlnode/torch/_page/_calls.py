@@ -8,15 +8,17 @@ import collections
 import contextlib
 import weakref
 from collections.abc import Callable, Generator, Sized
+from pathlib import Path
 from typing import Any
 
 from dlnode._messages import say
-from dlnode._run._logbook import Logbook, key_of
+from dlnode._run._logbook import Logbook, is_finished, key_of
 from dlnode._run._options import Options
 from dlnode._run._workspace import Workspace
 from dlnode.torch._call import Call
 from dlnode.torch._page import _model
 from dlnode.torch._page._results import MOST_SCALARS, Scalar, scalars_of, unused_name
+from dlnode.torch._runs._replay import Replay
 from dlnode.torch._trace._steps import Trace
 
 _PREFIX = "cluster"  # of the directories with logbooks
@@ -163,14 +165,22 @@ class Page:
     # The directory
 
     def _open(self, call: Call) -> None:
-        """A script that begins as an earlier one has, such as a restarted one, gets the same directory."""
+        """A script that begins as an earlier one has, such as a restarted one, gets the same directory.
+
+        A finished logbook is the only record of its experiment, so it goes only to a script that repeats its calls.
+        """
         key = ""
         if call.jobs.nodes and not self.workspace.is_private:
             identity = call.jobs.nodes.journal.head.identity
             key = identity.key + ("" if self.options.same_data else identity.first_data)
+        is_repeated = isinstance(call.jobs.nodes, Replay)
+
+        def is_own(old: Path) -> bool:
+            return key_of(old) == key and (is_repeated or not is_finished(old))
+
         self._is_opened = True
         try:
-            directory = self.workspace.directory_for(_PREFIX, lambda old: key_of(old) == key)
+            directory = self.workspace.directory_for(_PREFIX, is_own)
         except OSError as error:
             say(f"there is no live page: {error}")
             return
