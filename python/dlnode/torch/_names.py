@@ -192,6 +192,9 @@ class Reach:
             is_skipped = is_of_library(base) and (not self._enters_libraries or base is torch.nn.Module)
             for name in (names - self._specials if is_skipped else names) & vars(base).keys():
                 self._pending.append((f"{base.__name__}.{name}", name, vars(base)[name]))
+                if is_scalar(vars(base)[name]) and not is_of_library(base):  # a default, which either may replace
+                    self._add_place(f"{path}.{name}", vars(thing), name)
+                    self._add_place(f"{base.__name__}.{name}", vars(base), name, (id(base), name))
 
 
 class _Closure(Mapping[str, Any]):

@@ -249,8 +249,7 @@ def test_what_cannot_work_is_refused_before_training(kind: Any, options: Any, me
 
 
 class Scaling(lightning.Callback):
-    def __init__(self) -> None:
-        self.scale = 1.0
+    scale = 1.0
 
     def collate(self, samples: Any) -> Any:
         x, y = torch.utils.data.default_collate(samples)

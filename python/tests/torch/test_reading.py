@@ -51,6 +51,19 @@ def with_curriculum(cluster: Any) -> Any:
     return own.state
 
 
+def with_class_default(cluster: Any) -> Any:
+    class Scaled:
+        scale = 1.0
+
+        def __iter__(self) -> Iterator[Any]:
+            return ((x * self.scale, y) for x, y in batches(8))
+
+    own, stream = trainer(), Scaled()
+    for _ in cluster.train(own.step, stream):
+        stream.scale *= 1.5
+    return own.state
+
+
 def with_budget(cluster: Any) -> Any:
     own, stream, seen = trainer(), Stream(), []
     for _ in cluster.train(own.step, stream):
@@ -93,7 +106,8 @@ def with_counter(cluster: Any) -> Any:
 
 
 @pytest.mark.parametrize(
-    "program", [with_priorities, with_curriculum, with_budget, with_queue, with_wrapper, with_counter]
+    "program",
+    [with_priorities, with_curriculum, with_class_default, with_budget, with_queue, with_wrapper, with_counter],
 )
 def test_a_source_that_shares_state_with_the_loop_is_read_in_step(program: Any, capsys: Any) -> None:
     compare(program)
