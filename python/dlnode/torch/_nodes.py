@@ -229,6 +229,8 @@ class Nodes:
 
     def _take_logs(self, logs: list[Json]) -> None:
         wanted = self.journal.epoch, self.layout.kind == "test"
+        for log in (log for log in logs if log["epoch"] < self.journal.epoch and "results_file" in log):
+            take_reported(self.run.path, log)  # the nodes repeat a finished call, whose files nobody else deletes
         own = (log for log in logs if (log["epoch"], bool(log.get("validation"))) == wanted)
         if results := {log["batch"] + 1: take_reported(self.run.path, log) for log in own}:
             self._reported = max(self._reported, *results)

@@ -97,7 +97,7 @@ class Journal:
                 journal.batches[index:], chain[index + 1 :] = [Mark(*fields)], [checksum]
         for (end, content), checksum in _lines(directory / RESULTS):
             if end < len(chain) and checksum == _checksum(chain[end], end, content):
-                values, extent = content[0], Extent(*content[1]) if content[1] else None
+                values, extent = (content[0], Extent(*content[1])) if isinstance(content[0], list) else (content, None)
                 if not extent or PackedResults(directory).has(extent):
                     journal.results[end], journal._data[end] = values, extent or b""
         return journal
@@ -142,7 +142,8 @@ class Journal:
                 extent = self._packed.append(data) if data else None
                 if extent or not data:
                     self._data[end] = extent or b""
-                    lines.append([end, [values, extent], _checksum(self.chain[end], end, [values, extent])])
+                    content = [values, extent] if extent else values
+                    lines.append([end, content, _checksum(self.chain[end], end, content)])
         if self.directory:
             self._append(RESULTS, lines)
 
