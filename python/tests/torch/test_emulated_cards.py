@@ -65,6 +65,7 @@ def test_a_call_outlasts_its_first_card(monkeypatch: pytest.MonkeyPatch, capsys:
     assert "fallen off the bus" in capsys.readouterr().err
 
 
+@pytest.mark.long
 def test_a_call_resumes_on_the_other_kind(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     def train(device: str, last: int = -1) -> tuple[list[float], str]:
         seed()

@@ -54,6 +54,7 @@ def second_epoch(own: Trainer, cluster: Cluster) -> tuple[list[float], str]:
 
 
 @pytest.mark.parametrize("options", [{"microbatch": 2}, {"machines": 3, "link": "1Mbit"}], ids=["exact", "quantized"])
+@pytest.mark.long
 def test_a_script_that_restarts_from_its_own_checkpoint_gets_the_same_bits(options: Any, capsys: Any) -> None:
     own = noisy_trainer()
     with Cluster(**options) as cluster:
@@ -119,6 +120,7 @@ def test_a_call_outlives_a_killed_node(capsys: Any) -> None:
     assert "has work for only" not in said
 
 
+@pytest.mark.long
 def test_an_interrupted_call_resumes_only_with_its_data(tmp_path: Path, capsys: Any) -> None:
     def run(data: Any, last: int, rate: float = 0.001, **options: Any) -> None:
         own = noisy_trainer()

@@ -20,6 +20,7 @@ def many(machines: int) -> Cluster:
 
 
 @pytest.mark.parametrize("number", range(DRAWN_LOOPS))
+@pytest.mark.long
 def test_drawn_loops_follow_the_rules(number: int) -> None:
     """The first six loops have each part and each optimizer."""
     draw = random.Random(number)

@@ -44,6 +44,7 @@ def stands_in() -> bool:
 
 
 @pytest.mark.parametrize("script", SCRIPTS)
+@pytest.mark.long
 def test_a_script_has_the_bits_of_its_form_for_the_cpu(script: Script, monkeypatch: pytest.MonkeyPatch) -> None:
     wanted = run(script, "cpu")
     assert_equal(run(script, "cuda", device="cpu"), wanted)
