@@ -140,7 +140,7 @@ def test_an_optimizer_for_a_card_also_steps_outside_of_a_call(setting: str) -> N
 
 def test_autocast_gets_the_warning_that_it_gets_with_a_card() -> None:
     own = trainer()
-    with Cluster(device="cpu") as cluster, pytest.warns(DifferenceWarning, match="trains in float32"):
+    with Cluster(device="cpu") as cluster, pytest.warns(DifferenceWarning, match="computes in float32"):
         list(cluster.train(torch.autocast("cuda")(own.step), batches(1)))
 
 
