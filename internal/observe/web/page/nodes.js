@@ -31,8 +31,9 @@ export function showNodes(run) {
 }
 
 // nodesOf returns the nodes to list, with the lost ones last. It leaves out what is no longer true of an inactive run.
+// A node counts as lost only to others, so the only node of a run is unreachable instead.
 function nodesOf(run) {
-  const isLost = (n) => n.role === 'lost';
+  const isLost = (n) => n.role === 'lost' && !run.isAlone();
   const byName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
   const nodes = [...run.nodes].sort((a, b) => isLost(a) - isLost(b) || byName(a, b));
   if (isActive(run)) return nodes;
