@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 func TestTheCommandReferenceIsCurrent(t *testing.T) {
 	page := readCheckout(t, referencePage) // not in parallel, since other tests read what -update writes
 	introduction, _, _ := strings.Cut(page, referenceMark)
-	want := introduction + referenceMark + joinFunc(withListed(newRootCommand(quietMain())), "", referenceEntry)
+	want := introduction + referenceMark + joinFunc(withListed(newRootCommand(quietMain())), "", reference{}.entry)
 	if *update {
 		check(t, os.WriteFile(filepath.Join(checkout, referencePage), []byte(want), 0o644))
 	} else if page != want {
@@ -28,8 +29,11 @@ func TestTheCommandReferenceIsCurrent(t *testing.T) {
 	}
 }
 
-// referenceEntry returns the help of a command in Markdown.
-func referenceEntry(c *cobra.Command) string {
+// A reference describes each flag once. It maps the row of a flag to the first command that has it.
+type reference map[string]*cobra.Command
+
+// entry returns the help of a command in Markdown.
+func (r reference) entry(c *cobra.Command) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("\n%s %s", strings.Repeat("#", max(2, len(strings.Fields(c.CommandPath())))), c.CommandPath())
@@ -44,16 +48,40 @@ func referenceEntry(c *cobra.Command) string {
 	}
 	for _, section := range flagSections(c) {
 		line("\n| %s | |\n|---|---|", section.title)
-		for _, f := range section.flags {
-			value, text := describeFlag(f)
-			name := strings.TrimSpace("--" + f.Name + " " + strings.ToUpper(value))
-			if f.Shorthand != "" {
-				name = "-" + f.Shorthand + ", " + name
-			}
-			line("| `%s` | %s |", name, strings.ReplaceAll(markCode(text), "|", `\|`))
-		}
+		b.WriteString(r.rows(c, section.flags))
 	}
 	b.WriteString(markdownText(c.Annotations[footerKey]))
+	return b.String()
+}
+
+// rows describes the flags that are new, and then refers to earlier commands for the others.
+func (r reference) rows(c *cobra.Command, flags []*pflag.Flag) string {
+	var b strings.Builder
+	var earlier []*cobra.Command
+	shared := map[*cobra.Command][]string{}
+	for _, f := range flags {
+		value, text := describeFlag(f)
+		name := "--" + f.Name
+		if f.Shorthand != "" {
+			name = "-" + f.Shorthand + ", " + name
+		}
+		usage := strings.TrimSpace(name + " " + strings.ToUpper(value))
+		row := fmt.Sprintf("| `%s` | %s |\n", usage, strings.ReplaceAll(markCode(text), "|", `\|`))
+		first := r[row]
+		if first == nil {
+			r[row] = c
+			b.WriteString(row)
+			continue
+		}
+		if shared[first] == nil {
+			earlier = append(earlier, first)
+		}
+		shared[first] = append(shared[first], "`"+name+"`")
+	}
+	for _, first := range earlier {
+		name := strings.TrimPrefix(first.CommandPath(), "dlnode ")
+		fmt.Fprintf(&b, "| %s | as for [`%s`](#%s) |\n", strings.Join(shared[first], ", "), name, pageName(first))
+	}
 	return b.String()
 }
 
