@@ -38,6 +38,11 @@
 // The decisions of the passes determine the order of sums, so they are a part of the numerics: a plan depends only on
 // the function, the sizes of the microbatches and the numerics version. A pass that is to decide otherwise keeps its
 // old decision under a numerics.Rule. testdata/plans.txt records the plans of each version.
+//
+// Storing each plan with its run would leave more old code. Runs of version 13 have no stored plan, so all passes would
+// have to stay as they are, whereas a rule keeps only the decision that has changed. A feed brings further steps while
+// its run trains, which a later release would still have to divide as the earlier one did. And a plan would be a second
+// stored format, which every release must read and check as a foreign file.
 package divide
 
 import (

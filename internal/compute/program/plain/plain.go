@@ -3,7 +3,9 @@
 //
 // Functions that IEEE 754 does not define, such as Exp, are those of package fmath. The order of a sum depends only on
 // shapes and attributes, and is the one that the vector kernels keep with any number of threads. The comments of dot,
-// convolution, sum, reduceWindow and cumulative state these orders, and docs/design/programs.md lists them.
+// convolution, sum, reduceWindow and cumulative state these orders. A chain adds its terms one after the other; in a
+// product, each of its steps is a fused multiply-add in float32, and two operations in float64. scatter adds the
+// slices to the operand in the order of their indices.
 //
 // Every entry point requires a function or operation that has passed the check of package program.
 package plain
