@@ -8,9 +8,11 @@ import pytest
 import tensorflow as tf
 from common import assert_same_training, fit, flat, floats, hash_of, regression, stack
 from dlnode.keras import DifferenceWarning, TranslationError
+from dlnode.keras._data._batches import Batch, from_arrays, split
 from keras import layers
 from keras.src.legacy.preprocessing.image import ImageDataGenerator
 from PIL import Image
+from scipy import sparse
 
 slices = tf.data.Dataset.from_tensor_slices
 
@@ -43,6 +45,22 @@ def test_each_form_of_the_same_data_gives_the_same_model():
         (Batches(x, y),),
     ]
     assert len({hash_of(fit(regression()[0], *form, batch_size=16, shuffle=False)) for form in forms}) == 1
+
+
+@pytest.mark.parametrize("form", "bsr coo csc csr dia dok lil".split())
+@pytest.mark.parametrize("kind", [sparse.coo_matrix, sparse.coo_array])
+def test_each_sparse_format_of_scipy_has_rows(kind, form):
+    _, x, y = regression()
+    _, held_out = split(Batch(kind(x).asformat(form), y, None), 0.25)
+    np.testing.assert_array_equal(from_arrays(held_out).x, x[30:].astype("float32"))
+
+
+@pytest.mark.long
+def test_a_sparse_matrix_without_an_index_of_rows_gives_the_model_of_its_array():
+    _, x, y = regression()
+    matrix = sparse.coo_matrix(x)
+    got, wanted = (fit(regression()[0], each, y, validation_data=(each, y)) for each in (matrix, x))
+    assert hash_of(got) == hash_of(wanted)
 
 
 def test_datasets_with_weights_and_validation_steps():

@@ -168,9 +168,16 @@ def rows(data: Batch, start: int, stop: int) -> Batch:
 
 
 def sliceable(data: Batch) -> Batch:
-    """Return the data with dense arrays in place of sparse tensors."""
-    has_sparse = any(map(is_sparse_tensor, keras.tree.flatten(tuple(data))))
-    return data.map(lambda part: to_numpy(part) if is_sparse_tensor(part) else part) if has_sparse else data
+    """Return the data in forms that have rows. It is the same object if it has only those."""
+    parts = keras.tree.flatten(tuple(data))
+    return data.map(with_rows) if any(is_sparse_tensor(part) or hasattr(part, "tocsr") for part in parts) else data
+
+
+def with_rows(array: Any) -> Any:
+    """A sparse tensor becomes a dense array. Of SciPy's formats, CSR is the one that gives rows cheaply."""
+    if is_sparse_tensor(array):
+        return to_numpy(array)
+    return array.tocsr() if hasattr(array, "tocsr") else array
 
 
 def joined(batches: Iterable[Batch]) -> Batch:

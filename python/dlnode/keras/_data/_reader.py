@@ -13,7 +13,7 @@ from dlnode._refusals import TranslationError
 from dlnode.keras import _private
 from dlnode.keras._data import _tf_data
 from dlnode.keras._data._backlog import Backlog, copied
-from dlnode.keras._data._batches import Batch, count_samples, from_arrays, sliceable
+from dlnode.keras._data._batches import Batch, count_samples, from_arrays, with_rows
 from dlnode.keras._objects import overrides
 
 
@@ -32,7 +32,7 @@ class ArrayBatches(keras.utils.PyDataset):
 
     def __init__(self, data: Batch, batch_size: int, shuffle: bool) -> None:
         super().__init__()
-        self.data, self.batch_size, self.shuffle = sliceable(data).map(indexable), batch_size, shuffle
+        self.data, self.batch_size, self.shuffle = data.map(indexable), batch_size, shuffle
         self.order = np.arange(count_samples(data))
         self.random = np.random.default_rng(_private.seed())
 
@@ -48,8 +48,7 @@ class ArrayBatches(keras.utils.PyDataset):
 
 
 def indexable(array: Any) -> Any:
-    if hasattr(array, "tocsr"):  # SciPy
-        return array.tocsr()
+    array = with_rows(array)
     is_tensor = keras.ops.is_tensor(array) or type(array).__module__.startswith(("tensorflow", "jax"))
     return np.asarray(array.detach().cpu() if hasattr(array, "detach") else array) if is_tensor else array
 

@@ -150,7 +150,7 @@ def stand_in(data: Batch, model: Any) -> Source | None:
     x = data.x
     with contextlib.suppress(Exception):  # the data has its own error already
         if are_arrays(x):
-            element: Any = tuple(rows(data._replace(weight=None), 0, FIRST_SAMPLES))
+            element: Any = tuple(rows(sliceable(data._replace(weight=None)), 0, FIRST_SAMPLES))
         else:
             element = x[0] if isinstance(x, keras.utils.PyDataset) else None if iter(x) is x else next(iter(x))
         inputs, targets, _ = keras.utils.unpack_x_y_sample_weight(element)
@@ -179,11 +179,11 @@ def _shuffles_arrays(reading: Reading) -> bool:
 def _arrays(data: Batch, reading: Reading) -> Source:
     if data.y is None and not reading.is_inexact:  # Keras then ignores sample_weight, but an earlier release stored it
         data = data._replace(weight=None)
-    count, batch_size, dense = count_samples(data), _batch_size(data, reading), sliceable(data)
+    count, batch_size, arrays = count_samples(data), _batch_size(data, reading), sliceable(data)
 
     def read(size: int) -> Iterator[Batch]:
         for start in range(0, count, size):
-            yield from_arrays(rows(dense, start, start + size))
+            yield from_arrays(rows(arrays, start, start + size))
 
     source = Source(read, next(read(FIRST_SAMPLES)), batch_size, _shuffles_arrays(reading))
     source.is_sized_by_steps = not reading.batch_size and batch_size != _DEFAULT_BATCH_SIZE

@@ -27,7 +27,7 @@ from dlnode._run._workspace import replace_file
 from dlnode._walk import nested_code
 from dlnode.keras import _optimizer, _private
 from dlnode.keras._converted import CHUNK_VALUES, Converted
-from dlnode.keras._data._batches import are_arrays, flatten, is_sparse_tensor, to_numpy
+from dlnode.keras._data._batches import are_arrays, flatten, to_numpy
 from dlnode.keras._data._reader import indexable
 from dlnode.keras._objects import changed_arguments
 from dlnode.keras._table import _objectives
@@ -252,7 +252,7 @@ def _scored_set(run: Path, t: Converted, job: Json) -> str:
 
 def _chunks(array: Any) -> Iterator[bytes]:
     """Yield the values of an array in parts, in a form that does not depend on its type. It may exceed the memory."""
-    array = indexable(to_numpy(array) if is_sparse_tensor(array) else array)
+    array = indexable(array)
     rows = max(1, CHUNK_VALUES // max(1, math.prod(array.shape[1:])))
     for start in range(0, array.shape[0], rows):
         part = to_numpy(getattr(array, "iloc", array)[start : start + rows])
