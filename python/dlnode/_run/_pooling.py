@@ -31,6 +31,11 @@ class Pooling:
     def warmup(self, is_sgd: bool) -> int:
         return _WARMUP_OF_SGD if is_sgd else _WARMUP
 
+    def warmed_factor(self, updates: Any, is_sgd: bool, minimum: Callable[..., Any]) -> Any:
+        """Return the factor of the rate after some updates. `minimum` is that of the front end's traced numbers."""
+        progress = minimum(updates / self.warmup(is_sgd), 1)
+        return 1 + (self.rate_factor(is_sgd) - 1) * progress
+
     def weight_decay(self, decay: float, is_sgd: bool) -> float:
         """Return the value with which the weights decay as much for each sample, if the rate multiplies it."""
         return decay * self.batches / self.rate_factor(is_sgd)

@@ -167,7 +167,6 @@ class _Updates:
             return original(optimizer)
         with _changed(self, running=[]):  # a function of the user may read `iterations`
             rate = ops.cast(original(optimizer), "float32")
-        warmup = self.pooling.warmup(is_sgd(optimizer))
-        progress = ops.minimum((ops.cast(optimizer.iterations, "float32") + 1) / warmup, 1)
-        rate = rate * (1 + (self.pooling.rate_factor(is_sgd(optimizer)) - 1) * progress)
+        updates = ops.cast(optimizer.iterations, "float32") + 1
+        rate = rate * self.pooling.warmed_factor(updates, is_sgd(optimizer), ops.minimum)
         return rate * (self.batches / self.pooling.batches) if self.is_decaying else rate

@@ -35,8 +35,7 @@ class OldPooledSteps(PooledSteps):
         group[POOLED_BATCHES] += 1
         settings = {name: self._old_mean(x) for name, x in group.items() if name not in ("params", POOLED_BATCHES)}
         settings = {name: x for name, x in settings.items() if x is not group[name]}
-        progress = _numbers.compute(torch.minimum, (done + 0.5) / pooling.warmup(is_sgd), 1)
-        factor = 1 + (pooling.rate_factor(is_sgd) - 1) * progress
+        factor = self._rate_factor(done, is_sgd)
         if group.get("decoupled_weight_decay", isinstance(optimizer, torch.optim.AdamW)) and group["weight_decay"]:
             decay = settings.get("weight_decay", group["weight_decay"])
             settings["weight_decay"] = pooling.weight_decay(decay, is_sgd)

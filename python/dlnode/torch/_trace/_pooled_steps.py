@@ -82,12 +82,15 @@ class PooledSteps:
         numbers.update({key: x for key, x in before.items() if key in numbers and numbers[key] is means[key]})
         self.counters |= changed
 
+    def _rate_factor(self, done: Any, is_sgd: bool) -> Any:
+        """Return that of the update which follows some others."""
+        return self.pooling.warmed_factor(done + 0.5, is_sgd, functools.partial(_numbers.compute, torch.minimum))
+
     @contextlib.contextmanager
     def _scaled(self, optimizer: Any, group: dict[str, Any]) -> Iterator[None]:
         pooling, is_sgd = self.pooling, isinstance(optimizer, torch.optim.SGD)
         done = (group[POOLED_BATCHES] - 1) / pooling.batches
-        progress = _numbers.compute(torch.minimum, (done + 0.5) / pooling.warmup(is_sgd), 1)
-        settings = {"lr": group["lr"] * (1 + (pooling.rate_factor(is_sgd) - 1) * progress)}
+        settings = {"lr": group["lr"] * self._rate_factor(done, is_sgd)}
         with contextlib.ExitStack() as stack:
             for key in _DECAYS:
                 if isinstance(decay := group.get(key), Number) or is_plain(decay) and decay:
