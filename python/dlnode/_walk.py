@@ -2,10 +2,11 @@
 
 It follows attributes, containers, closures, the locals of a generator, and the globals and the attributes of modules
 that the user's code names. It calls none of that code, and imports no framework.
+
+The functions after `Walk` list the members of functions, wrappers and classes for the walks of `dlnode.torch` too.
 """
 
 import collections
-import contextlib
 import functools
 import glob
 import numbers
@@ -14,7 +15,7 @@ import site
 import sys
 import sysconfig
 import types
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -33,6 +34,8 @@ _ANNOTATIONS = "__annotate_func__", "__annotations_cache__", "__annotations__"  
 # The objects that a walk opens by its own rules. All others have only their attributes and their class.
 _CONTAINERS = dict, list, tuple, set, frozenset, collections.deque
 STRUCTURES = *_CONTAINERS, *_CODE, functools.partial, property, types.MethodType
+
+WRAPPERS = types.MethodType, functools.partial, property, staticmethod, classmethod
 
 
 class Part(NamedTuple):
@@ -89,7 +92,7 @@ class Walk:
             if frame := thing.gi_frame:
                 yield from _of_code(thing.__qualname__, frame.f_code, dict(frame.f_locals), frame.f_globals)
         elif isinstance(thing, type):
-            for base in (base for base in reversed(thing.__mro__) if not is_of_library(base)):
+            for base in reversed(users_bases(thing)):
                 own = (pair for pair in vars(base).items() if pair[0] not in (*_LOCATIONS, *_ANNOTATIONS))
                 yield from ((f"{base.__name__}.{name}", _unwrapped(member)) for name, member in own)
         elif not isinstance(thing, (types.CodeType, types.ModuleType)):
@@ -113,9 +116,7 @@ def _unwrapped(member: Any) -> Any:
 
 def _of_function(function: types.FunctionType) -> Iterator[tuple[str, Any]]:
     variables = {"the defaults": function.__defaults__, "the keyword defaults": function.__kwdefaults__}
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or ()):
-        with contextlib.suppress(ValueError):  # the variable has no value yet
-            variables[name] = cell.cell_contents
+    variables |= Closure(function)
     return _of_code(function.__qualname__, function.__code__, variables, function.__globals__)
 
 
@@ -124,7 +125,7 @@ def _of_code(
 ) -> Iterator[tuple[str, Any]]:
     """Yield some variables of a function. If it is the user's, add its code and the globals that this names."""
     codes = [] if is_installed(code.co_filename) else list(nested_code(code))
-    names = list(dict.fromkeys(name for each in codes for name in each.co_names))
+    names = global_names(code) if codes else []
     yield from ((f"the code of {owner}", each) for each in codes)
     pending = collections.deque([*variables.items(), *((name, module[name]) for name in names if name in module)])
     opened = set()
@@ -135,6 +136,41 @@ def _of_code(
         elif value not in opened and not is_library(value):
             opened.add(value)
             pending += ((f"{name}.{member}", vars(value)[member]) for member in names if member in vars(value))
+
+
+class Closure(Mapping[str, Any]):
+    """The variables that a function shares with others, as far as they have values now. `cells` has all of them."""
+
+    def __init__(self, function: types.FunctionType) -> None:
+        self.cells = dict(zip(function.__code__.co_freevars, function.__closure__ or ()))
+
+    def __getitem__(self, name: str) -> Any:
+        try:
+            return self.cells[name].cell_contents
+        except ValueError:  # it has no value yet
+            raise KeyError(name) from None
+
+    def __iter__(self) -> Iterator[str]:
+        return (name for name in self.cells if name in self)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+
+def wrapped_by(wrapper: Any) -> dict[str, Any]:
+    """Return the function and the bound arguments of one of WRAPPERS, by their attributes."""
+    names = "__self__", "__func__", "fget", "func", "args", "keywords"
+    return {name: part for name in names if (part := getattr(wrapper, name, None)) is not None}
+
+
+def users_bases(kind: type) -> list[type]:
+    """Return a class and its bases, apart from those of libraries."""
+    return [base for base in kind.__mro__ if not is_of_library(base)]
+
+
+def global_names(code: types.CodeType) -> list[str]:
+    """Return the names by which some code may reach a global or an attribute of a module, in their order."""
+    return list(dict.fromkeys(name for each in nested_code(code) for name in each.co_names))
 
 
 def nested_code(code: types.CodeType) -> Iterator[types.CodeType]:

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import torch
 
-from dlnode._walk import is_installed, is_library, is_of_library, is_scalar
+from dlnode._walk import WRAPPERS, Closure, is_installed, is_library, is_of_library, is_scalar, wrapped_by
 from dlnode.torch import _private
 from dlnode.torch._trace._code import is_own_class
 from dlnode.torch._trace._reach import ABSENT, VARIABLE_OF_CLOSURE
@@ -159,14 +159,14 @@ class Reach:
         if isinstance(thing, Iterator):
             self.iterators.append(thing)
         if isinstance(thing, types.FunctionType):
-            self._add_code(thing.__code__, names_of(thing.__code__), _Closure(thing), thing.__globals__)
+            self._add_code(thing.__code__, names_of(thing.__code__), Closure(thing), thing.__globals__)
             return thing.__defaults__ or ()
         if isinstance(thing, types.GeneratorType):
             if frame := thing.gi_frame:
                 self._add_code(frame.f_code, names_of(frame.f_code), frame.f_locals, frame.f_globals)
             return [part for part in gc.get_referents(thing) if isinstance(part, Iterator)]  # those of its loops
-        if isinstance(thing, (types.MethodType, functools.partial, property, staticmethod, classmethod)):
-            return [getattr(thing, name, None) for name in ("__self__", "__func__", "fget", "func", "args", "keywords")]
+        if isinstance(thing, WRAPPERS):
+            return wrapped_by(thing).values()
         if isinstance(thing, (tuple, *_CONTAINERS)) and is_of_library(type(thing)):
             return () if len(thing) > _MOST_ITEMS else list(thing.values() if isinstance(thing, dict) else thing)
         if not hasattr(thing, "__dict__"):
@@ -195,22 +195,3 @@ class Reach:
                 if is_scalar(vars(base)[name]) and not is_of_library(base):  # a default, which either may replace
                     self._add_place(f"{path}.{name}", vars(thing), name)
                     self._add_place(f"{base.__name__}.{name}", vars(base), name, (id(base), name))
-
-
-class _Closure(Mapping[str, Any]):
-    """The variables that a function shares with others."""
-
-    def __init__(self, function: types.FunctionType) -> None:
-        self.cells = dict(zip(function.__code__.co_freevars, function.__closure__ or ()))
-
-    def __getitem__(self, name: str) -> Any:
-        try:
-            return self.cells[name].cell_contents
-        except ValueError:  # it has no value yet
-            raise KeyError(name) from None
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(self.cells)
-
-    def __len__(self) -> int:
-        return len(self.cells)

@@ -7,7 +7,6 @@ user's code.
 import collections
 import contextlib
 import ctypes
-import functools
 import io
 import logging
 import operator
@@ -23,7 +22,17 @@ import numpy as np
 import torch
 
 from dlnode._patching import without_collections
-from dlnode._walk import is_installed, is_library, is_of_library, is_scalar, nested_code
+from dlnode._walk import (
+    WRAPPERS,
+    Closure,
+    global_names,
+    is_installed,
+    is_library,
+    is_of_library,
+    is_scalar,
+    users_bases,
+    wrapped_by,
+)
 from dlnode.torch import _private
 from dlnode.torch._trace._code import is_own_class
 from dlnode.torch._trace._numbers import Number, is_plain
@@ -314,12 +323,12 @@ class Snapshot:
             self._enter_container(path, thing)
         elif isinstance(thing, types.FunctionType):
             self._enter_function(path, thing)
-        elif isinstance(thing, (types.MethodType, functools.partial, property, staticmethod, classmethod)):
+        elif isinstance(thing, WRAPPERS):
             self._enter_wrapper(path, thing)
         elif isinstance(thing, Scheduler):
             self._enter_scheduler(path, thing)
         elif isinstance(thing, type):
-            for base in (base for base in thing.__mro__ if not is_of_library(base)):
+            for base in users_bases(thing):
                 names = (name for name in vars(base) if name == "__call__" or not name.startswith("__"))
                 members = ((f"{base.__name__}.{name}", name, None if name == "__call__" else name) for name in names)
                 self._hold(thing, base.__name__, Attributes(base), members)
@@ -382,7 +391,7 @@ class Snapshot:
 
     def _enter_function(self, path: str, function: types.FunctionType) -> None:
         code = function.__code__
-        for name, cell in zip(code.co_freevars, function.__closure__ or ()):
+        for name, cell in Closure(function).cells.items():
             if id(cell) not in self.objects:  # functions share their variables
                 self.objects[id(cell)] = name, cell
                 self._hold(cell, name, Attributes(cell), [(name, "cell_contents", name)])
@@ -392,7 +401,7 @@ class Snapshot:
         defaults = ((f"{code.co_name}.{name}", name, None) for name in ("__defaults__", "__kwdefaults__"))
         self._hold(function, code.co_name, Attributes(function), defaults)
         self._hold(function, path, vars(function), ((f"{path}.{name}", name, name) for name in vars(function)))
-        names = dict.fromkeys(name for each in nested_code(code) for name in each.co_names)
+        names = global_names(code)
         modules, opened = [("", function.__globals__)], set()
         while modules:
             prefix, variables = modules.pop()
@@ -415,10 +424,9 @@ class Snapshot:
         self._holders[id(owner)].append(Holder("", pair, [Place("", pair, 0, other, None)], False, False, 0))
 
     def _enter_wrapper(self, path: str, wrapper: Any) -> None:
-        for name in "__self__", "__func__", "fget", "func", "args", "keywords":
-            if (part := getattr(wrapper, name, None)) is not None:
-                self._link(wrapper, part)
-                self._pending.append(("self" if name == "__self__" and path == "step" else path, part))
+        for name, part in wrapped_by(wrapper).items():
+            self._link(wrapper, part)
+            self._pending.append(("self" if name == "__self__" and path == "step" else path, part))
 
     def _enter_class(self, thing: Any) -> None:
         if not is_of_library(type(thing)):
