@@ -5,7 +5,6 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
-
 from dlnode.torch._rules import _remedies
 from dlnode.torch._rules._table import NOISE, RULES
 from dlnode.torch._rules._views import VIEWS

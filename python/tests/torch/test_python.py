@@ -1,6 +1,7 @@
 """The numbers, arrays and hidden state of a step mean what they do in the eager loop, or are refused."""
 
 import functools
+import importlib.metadata
 import math
 import multiprocessing
 import weakref
@@ -275,5 +276,15 @@ def test_the_source_may_set_a_shared_value() -> None:
 
         results = cluster.train(lambda batch: own.step((batch[0] * factor.value, batch[1])), source())
         return [(loss, factor.value) for loss in results], own.state
+
+    compare(program)
+
+
+def test_a_step_may_look_up_the_version_of_a_package() -> None:
+    """TRL's DPOTrainer does so through accelerate."""
+
+    def program(cluster: Any) -> Any:
+        own = trainer()
+        return list(cluster.train(lambda batch: importlib.metadata.version("pytest") and own.step(batch), batches(2)))
 
     compare(program)

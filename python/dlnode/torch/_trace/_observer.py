@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from dlnode._refusals import TranslationError
-from dlnode.torch._trace._code import Place, is_own_code, is_users
+from dlnode.torch._trace._code import Place, frames, is_own_code, is_users
 
 _WARNINGS = warnings.__name__, "_py_warnings"  # the modules that write those
 _CLOCKS = {time.time, time.monotonic, time.perf_counter, time.time_ns, time.perf_counter_ns}
@@ -36,6 +36,11 @@ class _Pause(threading.local):
 
 
 unobserved = _Pause()
+
+
+def _is_looking_up_a_package() -> bool:
+    """Libraries ask for the version of another one in a step, and Python writes its metadata to a buffer to parse it."""
+    return any(frame.f_globals.get("__name__") == "importlib.metadata" for frame in frames())
 
 
 class Observer:
@@ -101,7 +106,7 @@ class Observer:
         if event != _EVENTS.CALL or self.obstacle:
             return
         if called is print or called.__name__ == "write" and isinstance(owner, io.IOBase):
-            if (place := Place.here()).variables.get("__name__") not in _WARNINGS:
+            if (place := Place.here()).variables.get("__name__") not in _WARNINGS and not _is_looking_up_a_package():
                 self.obstacle = f"{place}: the step prints or writes a file. Do that in the loop"
         elif called in _CLOCKS:
             self.obstacle = f"{Place.here()}: the step reads the clock. Measure and log in the loop"
