@@ -13,7 +13,7 @@ from dlnode.lightning import _private
 from dlnode.lightning._later import replay
 from dlnode.lightning._steps import EvaluationStep, Position, Step, TrainingStep
 from dlnode.torch import Cluster
-from dlnode.torch._frameworks._ahead import Ahead, Item
+from dlnode.torch._frameworks._ahead import Ahead, Item, Parts, state_of
 from dlnode.torch._frameworks._attributes import View, assigned
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._private import version_of
@@ -43,13 +43,21 @@ class _Fetcher:
     def __init__(self, step: Step, call: Callable[..., Any], fetcher: Any) -> None:
         self.step, self.fetcher = step, fetcher
         self.skipped = contextlib.ExitStack()  # the hooks that Lightning must not repeat for the present batch
-        makers = _private.makers_of_batches(step.trainer, fetcher)
-        self.ahead = Ahead(functools.partial(call, step), self._items(), View(), makers)
+        self.ahead = Ahead(functools.partial(call, step), self._items(), View(), self._state_of_data)
         self._batch: Any = None  # the latest one that Lightning has got
         self._contents: list[tuple[Any, int]] = []  # of that batch, at that time
 
     def _items(self) -> Iterator[Item[_Fetched]]:
         raise NotImplementedError
+
+    def _state_of_data(self) -> Parts:
+        """The hooks of a transfer see the trainer only as its settings, with the counters of their own batch."""
+        trainer, parts = self.step.trainer, state_of(*_private.makers_of_batches(self.fetcher))
+        if hooks := _private.hooks_of_transfer(trainer):
+            settings = trainer.datamodule, *self.step.settings.values()
+            with self.step.trainer_at(Position(0, 0, 0, 0), 0):
+                parts |= state_of(*hooks, *settings)
+        return parts
 
     def _transferred(self, batch: Any, loader: int, position: Position, global_step: int) -> Any:
         trainer = self.step.trainer

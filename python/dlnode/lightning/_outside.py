@@ -17,7 +17,7 @@ from dlnode.lightning._later import Later, Tape, calls_of
 from dlnode.torch._frameworks._attributes import assigned
 from dlnode.torch._names import Names, names_of
 
-_OF_METRICS = "forward", "update", "compute", "reset"
+_OF_METRICS = "forward", "update", "compute", "reset", _private.SHARING_STATES
 _BEFORE_ANY_STEP = "__init__", "setup", "configure_optimizers"
 _FUNCTIONAL = "torchmetrics.functional", "torchmetrics.functional.classification"
 
@@ -68,22 +68,30 @@ class Outside:
             for name, metric in self._metrics.items():
                 methods = {method: functools.partial(use_metric, name, method) for method in _OF_METRICS}
                 stack.enter_context(assigned(metric, **methods))
+                stack.enter_context(_deferring_states(metric, tape.later(name)))
             for owner, attribute, stand_in in places:
                 stack.enter_context(assigned(owner, **{attribute: stand_in}))
-            states = self._states()
             yield
-            for name, state, now in zip(self._metrics, states, self._states()):
-                remedy = "Use its methods forward, update, compute and reset"
-                require(state == now, f"the step changes the state of the metric {name} by itself. {remedy}")
             for owner, attribute, stand_in in places:
                 remedy = "Use its methods, such as append, extend and clear"
                 require(vars(owner).get(attribute) is stand_in, f"the step replaces the list {attribute}. {remedy}")
 
-    def _states(self) -> list[list[tuple[int, int]]]:
-        """Return what shows a state that is replaced or has grown. The tracer itself notices a write to a tensor."""
-        metrics = self._metrics.values()
-        states = (each.metric_state.values() if isinstance(each, torchmetrics.Metric) else () for each in metrics)
-        return [[(id(x), len(x) if isinstance(x, list) else 0) for x in each] for each in states]
+
+@contextlib.contextmanager
+def _deferring_states(metric: Any, stand_in: Later) -> Iterator[None]:
+    """Record each read and each assignment of a metric's state, at its place among the updates."""
+
+    def deferred(name: str) -> property:
+        return property(lambda _: getattr(stand_in, name), lambda _, value: setattr(stand_in, name, value))
+
+    kind, names = type(metric), names_in_methods([metric])
+    changed = (name for name in vars(metric) if name in names.changed or f".{name}" in names.assigned)
+    members = {name: deferred(name) for name in (*_private.states_of(metric), *changed)}
+    metric.__class__ = type(kind.__name__, (kind,), {**members, "__hash__": object.__hash__})  # its own reads the states
+    try:
+        yield
+    finally:
+        metric.__class__ = kind
 
 
 def logged(result: Mapping[str, Any]) -> dict[str, Any]:
@@ -99,8 +107,8 @@ def logged(result: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def names_in_methods(owners: Sequence[Any]) -> Names:
-    """Return those in the code of some objects that a step may run, apart from that of Lightning and PyTorch."""
-    libraries = "torch.", *(f"{package}." for package in _private.PACKAGES)
+    """Return those in the code of some objects that a step may run, apart from that of the frameworks."""
+    libraries = "torch.", "torchmetrics.", *(f"{package}." for package in _private.PACKAGES)
     kinds = (kind for owner in owners for kind in type(owner).__mro__ if not kind.__module__.startswith(libraries))
     members = (member for kind in kinds for name, member in vars(kind).items() if name not in _BEFORE_ANY_STEP)
     functions = (member.fget if isinstance(member, property) else member for member in members)

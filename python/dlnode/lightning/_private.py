@@ -1,4 +1,4 @@
-"""The private names of Lightning that dlnode uses. CI tests the oldest and the newest supported release."""
+"""The private names of Lightning and TorchMetrics that dlnode uses. CI tests the oldest and the newest supported release."""
 
 import collections
 import contextlib
@@ -24,6 +24,11 @@ def _unchanged(batch: Any, *_: Any, **__: Any) -> Any:
 
 # The attributes with which a module passes on a batch that `transfer` has returned.
 WITHOUT_TRANSFER = {"_on_before_batch_transfer": _unchanged, "_apply_batch_transfer_handler": _unchanged}
+
+# The attributes of a metric that its updates change beside its states.
+_RECORDS_OF_METRIC = "_update_count", "_computed", "_forward_cache"
+
+SHARING_STATES = "_compute_groups_create_state_ref"  # the method that a MetricCollection calls when it gives a member
 
 
 # Packages
@@ -81,17 +86,28 @@ def log_in_hook(module: Any, hook: str | None, method: str, /, *args: Any, **kwa
         getattr(module, method)(*args, **kwargs)
 
 
+# Metrics
+
+
+def states_of(metric: Any) -> tuple[str, ...]:
+    """Return the attributes that TorchMetrics changes in a metric. A collection has none."""
+    return (*metric._defaults, *_RECORDS_OF_METRIC) if hasattr(metric, "_defaults") else ()
+
+
 # Batches
 
 
-def makers_of_batches(trainer: Any, fetcher: Any) -> list[Any]:
-    """Return the parts of the loaders, and the hooks of `transfer` apart from those that follow the global step."""
+def makers_of_batches(fetcher: Any) -> list[Any]:
+    """Return the parts of the loaders."""
     names = "dataset", "collate_fn", "batch_sampler"
-    parts = [getattr(loader, name, None) for loader in fetcher.combined_loader.flattened for name in names]
+    return [getattr(loader, name, None) for loader in fetcher.combined_loader.flattened for name in names]
+
+
+def hooks_of_transfer(trainer: Any) -> list[Any]:
+    """Return those that the user has written."""
     owners = trainer.lightning_module, trainer.datamodule
     hooks = (getattr(owner, name) for owner in owners if owner is not None for name in _TRANSFER_HOOKS)
-    own = (hook for hook in hooks if hasattr(hook, "__code__") and not hook.__module__.startswith(PACKAGES))
-    return [*parts, *(hook for hook in own if "global_step" not in hook.__code__.co_names)]
+    return [hook for hook in hooks if not getattr(hook, "__module__", "").startswith(PACKAGES)]
 
 
 def transfer(trainer: Any, batch: Any, loader: int) -> Any:

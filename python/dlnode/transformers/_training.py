@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from transformers import IntervalStrategy
 
 from dlnode.torch import Cluster
-from dlnode.torch._frameworks._ahead import Ahead, Item
+from dlnode.torch._frameworks._ahead import Ahead, Item, Parts, state_of
 from dlnode.torch._frameworks._attributes import Unwatched, assigned
 from dlnode.torch._names import names_of
 from dlnode.transformers import _private, _steps, _support
@@ -40,7 +40,7 @@ class Epoch:
         self._updating = contextlib.ExitStack()  # has the stand-ins of an update until `on_step_end`
         self._pauses = _pauses(trainer, cluster, tell)
         call = functools.partial(cluster.train, _steps.step_of(trainer, _microbatch_of(trainer, model)))
-        data = getattr(loader, "dataset", None), getattr(loader, "collate_fn", None)
+        data = functools.partial(_state_of_data, loader, trainer.state)
         self._ahead = Ahead(call, self._items(), _steps.view_of(trainer), data)
 
     @contextlib.contextmanager
@@ -60,7 +60,8 @@ class Epoch:
         args, state, (epoch, first, end) = self._trainer.args, self._trainer.state, self._schedule
         counters, accumulation = _steps.counters_of(state), args.gradient_accumulation_steps
         for start in range(first, end, accumulation):
-            batches, count = update = self._read_update(self._batches, min(accumulation, end - start), args.device)
+            with assigned(state, **counters._asdict()):  # a dataset may choose its samples by them
+                batches, count = update = self._read_update(self._batches, min(accumulation, end - start), args.device)
             if not batches:
                 return
             done = counters.global_step + 1
@@ -97,6 +98,13 @@ class Epoch:
         if control.should_evaluate or control.should_save or control.should_epoch_stop or control.should_training_stop:
             self.end_call()
         return control
+
+
+def _state_of_data(loader: Any, state: Any) -> Parts:
+    """Leave out the counters, since each read gets those of its own update."""
+    counters = {(id(vars(state)), name) for name in _steps.Counters._fields}
+    parts = state_of(getattr(loader, "dataset", None), getattr(loader, "collate_fn", None))
+    return {key: part for key, part in parts.items() if key not in counters}
 
 
 def _microbatch_of(trainer: Any, model: Any) -> Callable[..., Any]:

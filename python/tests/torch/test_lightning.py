@@ -2,6 +2,7 @@
 
 import copy
 import datetime
+import functools
 import subprocess
 import sys
 from collections.abc import Callable
@@ -186,6 +187,47 @@ def test_a_test_runs_on_the_nodes_if_they_can_compute_it(kind: Any, capsys: Any)
     assert ("Lightning computes test_step on this machine" in capsys.readouterr().err) == (kind is Listing)
 
 
+class Largest(torchmetrics.MaxMetric):
+    """Its count is no registered state."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.count = 0
+
+    def update(self, value: Any) -> None:
+        super().update(value)
+        self.count += 1
+
+
+class UsesStates(Plain):
+    def __init__(self) -> None:
+        super().__init__()
+        self.total, self.largest = torchmetrics.SumMetric(), Largest()
+        kinds = torchmetrics.Precision, torchmetrics.Recall  # they share their states
+        self.scores = torchmetrics.MetricCollection([kind("multiclass", num_classes=3) for kind in kinds])
+
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        loss = super().training_step(batch, batch_idx)
+        self.log("before", 1 * self.total.sum_value)
+        self.total.update(loss.detach())
+        self.largest.update(loss.detach())
+        self.scores.update(batch[0][:, 1:4], batch[1])
+        self.log_dict({"after": self.total.metric_state["sum_value"], "count": self.largest.count})
+        self.log("hits", self.scores["MulticlassRecall"].tp.sum() / self.total.update_count)
+        return loss
+
+
+class WritesState(UsesStates):
+    def training_step(self, batch: Any, batch_idx: int) -> Any:
+        self.total.sum_value = self.total.sum_value / 2
+        return super().training_step(batch, batch_idx)
+
+
+@pytest.mark.parametrize("kind", [UsesStates, pytest.param(WritesState, marks=pytest.mark.long)])
+def test_a_step_logs_the_states_that_its_metrics_have_at_that_point(compare: Any, kind: Any) -> None:
+    compare(functools.partial(fit, kind))
+
+
 class ReadsLogs(Plain):
     def training_step(self, batch: Any, batch_idx: int) -> Any:
         return super().training_step(batch, batch_idx) * self.trainer.callback_metrics.get("loss", 1)
@@ -210,14 +252,14 @@ class EndsEpoch(Plain):
         return -1 if batch_idx == 2 else None
 
 
-class FillsMetric(Plain):
+class TrainsOnState(Plain):
     def __init__(self) -> None:
         super().__init__()
-        self.all = torchmetrics.CatMetric()
+        self.mean = torchmetrics.MeanMetric()
 
     def training_step(self, batch: Any, batch_idx: int) -> Any:
-        self.all.value.append(batch[1])
-        return super().training_step(batch, batch_idx)
+        self.mean.update(loss := super().training_step(batch, batch_idx))
+        return loss / (1 + self.mean.weight)
 
 
 def at_batch_start(change: Callable[[Any, Any], Any]) -> dict[str, Any]:
@@ -232,7 +274,7 @@ def at_batch_start(change: Callable[[Any, Any], Any]) -> dict[str, Any]:
         (TrainsOnMetric, {}, "needs a value of self.error"),
         (TakesIterator, {}, "takes dataloader_iter"),
         (EndsEpoch, {}, "on_train_batch_start ends the epoch"),
-        (FillsMetric, {}, "changes the state of the metric self.all"),
+        (TrainsOnState, {}, "needs a value of self.mean"),
         (Plain, at_batch_start(lambda _, batch: batch[0].mul_(2)), "a hook changes its batch"),
         (Plain, at_batch_start(lambda trainer, _: setattr(trainer, "gradient_clip_val", 1)), "trainer.gradient_clip"),
         (Plain, {"detect_anomaly": True}, "lack detect_anomaly"),
@@ -264,6 +306,33 @@ def test_a_change_of_what_the_collator_reads_is_refused(tmp_path: Path) -> None:
     data = torch.utils.data.DataLoader(loader(48).dataset, 8, collate_fn=scaling.collate)
     with pytest.raises(TranslationError, match="scale has changed between two steps"):
         fit(Plain, tmp_path, data, callbacks=[scaling], strategy=Strategy())
+
+
+class Curriculum(Plain):
+    scale = 1.0
+
+    def on_before_batch_transfer(self, batch: Any, dataloader_idx: int) -> Any:
+        return batch[0] * self.scale + self.global_step / 10, batch[1]
+
+    def on_after_batch_transfer(self, batch: Any, dataloader_idx: int) -> Any:
+        return batch[0] * self._progress(), batch[1]
+
+    def _progress(self) -> float:
+        return (1 + self.trainer.global_step) / (4 + self.current_epoch)
+
+
+@pytest.mark.long
+def test_the_hooks_of_a_transfer_see_the_counters_of_their_batch(compare: Any) -> None:
+    compare(functools.partial(fit, Curriculum, max_epochs=2, accumulate_grad_batches=2))
+
+
+def test_a_change_of_what_a_transfer_reads_beside_the_counters_is_refused(tmp_path: Path) -> None:
+    class Scaled(Plain):
+        scale, on_before_batch_transfer = 1.0, Curriculum.on_before_batch_transfer
+
+    doubling = callbacks.LambdaCallback(on_train_batch_end=lambda _, own, *__: setattr(own, "scale", 2 * own.scale))
+    with pytest.raises(TranslationError, match="scale has changed between two steps"):
+        fit(Scaled, tmp_path, callbacks=[doubling], enable_checkpointing=False, strategy=Strategy())
 
 
 @pytest.mark.long

@@ -242,6 +242,27 @@ def test_a_step_cannot_use_what_belongs_to_the_loop(tmp_path: Path, act: Any, ca
     assert_same(trainer.model.state_dict(), before, tolerance=0)
 
 
+@pytest.mark.long
+def test_a_dataset_sees_the_counters_of_its_update(tmp_path: Path) -> None:
+    class Curriculum(torch.utils.data.Dataset):
+        def __init__(self, trainer: Any) -> None:
+            self.trainer, self.samples = trainer, trainer.train_dataset
+
+        def __len__(self) -> int:
+            return len(self.samples)
+
+        def __getitem__(self, index: int) -> Any:
+            sample, state = self.samples[index], self.trainer.state
+            return sample | {"labels": sample["labels"] + state.epoch - state.global_step / 4}
+
+    def program(kind: Any, directory: Path) -> Any:
+        trainer = regression(kind, directory, {"num_train_epochs": 2, "gradient_accumulation_steps": 2})
+        trainer.train_dataset = Curriculum(trainer)
+        return trained(trainer)
+
+    compare(program, tmp_path)
+
+
 @pytest.mark.parametrize("reader", ["step", "collator"])
 def test_a_callback_cannot_change_unseen_what_is_used_ahead(tmp_path: Path, reader: str) -> None:
     class Difficulty(transformers.TrainerCallback):

@@ -12,6 +12,13 @@ from dlnode.torch._sharing import Fingerprint, reach_of
 
 _END: Any = object()
 
+type Parts = dict[Key, Part]
+
+
+def state_of(*makers: Any) -> Parts:
+    """Return all that some makers of batches may read, such as a dataset and a collator."""
+    return reach_of(makers).parts
+
 
 class Item[T](NamedTuple):
     batch: Any  # for the step
@@ -26,13 +33,17 @@ class Ahead[T]:
         call: Starts a call for some batches, as `functools.partial(cluster.train, step)` does.
         items: They are read with the attributes that the loop sees.
         view: The attributes that the step and the tracer see.
-        data: What makes the batches, such as a dataset and a collator. The loop must not change it during a call.
+        data: Returns the state from which the batches are made. The loop must not change it during a call.
     """
 
     def __init__(
-        self, call: Callable[[Iterable[Any]], Any], items: Iterator[Item[T]], view: View, data: Iterable[Any] = ()
+        self,
+        call: Callable[[Iterable[Any]], Any],
+        items: Iterator[Item[T]],
+        view: View,
+        data: Callable[[], Parts] = dict,
     ) -> None:
-        self._call, self._items, self._view, self._data = call, items, view, tuple(data)
+        self._call, self._items, self._view, self._data = call, items, view, data
         self._unanswered = collections.deque[Item[T]]()  # that have been read, and whose results the loop has not got
         self._answered = 0  # the number of all earlier ones
         self._error: Exception | None = None  # that has ended the items; it waits until the loop gets there
@@ -90,8 +101,8 @@ class Ahead[T]:
             number += 1
 
     @functools.cached_property
-    def _parts_of_data(self) -> dict[Key, Part]:
-        return reach_of(self._data).parts
+    def _parts_of_data(self) -> Parts:
+        return self._data()
 
     def _require_same_data(self) -> None:
         if self._data_before and (changed := self._data_before.changed()):
