@@ -87,7 +87,8 @@ def _deferring_states(metric: Any, stand_in: Later) -> Iterator[None]:
     kind, names = type(metric), names_in_methods([metric])
     changed = (name for name in vars(metric) if name in names.changed or f".{name}" in names.assigned)
     members = {name: deferred(name) for name in (*_private.states_of(metric), *changed)}
-    metric.__class__ = type(kind.__name__, (kind,), {**members, "__hash__": object.__hash__})  # its own reads the states
+    by_identity = {"__hash__": object.__hash__}  # the hash of a metric reads its states
+    metric.__class__ = type(kind.__name__, (kind,), {**members, **by_identity})
     try:
         yield
     finally:

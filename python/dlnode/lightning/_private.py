@@ -1,4 +1,7 @@
-"""The private names of Lightning and TorchMetrics that dlnode uses. CI tests the oldest and the newest supported release."""
+"""The private names of Lightning and TorchMetrics that dlnode uses.
+
+CI tests the oldest and the newest supported release of Lightning.
+"""
 
 import collections
 import contextlib

@@ -39,7 +39,7 @@ unobserved = _Pause()
 
 
 def _is_looking_up_a_package() -> bool:
-    """Libraries ask for the version of another one in a step, and Python writes its metadata to a buffer to parse it."""
+    """A library may ask for a version within a step. Python parses that metadata through a buffer."""
     return any(frame.f_globals.get("__name__") == "importlib.metadata" for frame in frames())
 
 
