@@ -120,6 +120,8 @@ func jsonFields(t reflect.Type) []string {
 		kind = "number" // or a string: "NaN", "+Inf", "-Inf"
 	case t.Implements(reflect.TypeFor[json.Marshaler]()), t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		kind = "string"
+	case t == reflect.TypeFor[[]byte]():
+		kind = "string" // in base64
 	case t.Kind() == reflect.Struct:
 		return structFields(t)
 	case t.Kind() == reflect.Slice, t.Kind() == reflect.Array:
