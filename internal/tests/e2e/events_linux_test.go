@@ -63,6 +63,7 @@ func (r *eventReader) states() []report.Line {
 func (r *eventReader) blocks() *eventReader {
 	r.t.Helper()
 	r.says("a reader to take the state of epoch 3")
+	r.says(`"epoch_state":{"epoch":2,.*\n`) // another goroutine prints the states
 	if n := len(r.states()); n != 2 {
 		r.t.Fatalf("%d states are unread, want 2:\n%s", n, r)
 	}
