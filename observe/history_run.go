@@ -38,7 +38,8 @@ func (h *History) changes() Run {
 	r := now.since(h.known)
 	h.clock, h.known = clock, now
 	r.Epochs = h.epochs.list(clock, func(e *epoch) bool { return take(&e.changed) })
-	r.Steps = h.steps.columns(clock, h.stepLosses(), now.State != training, func(p *point) bool { return take(&p.changed) })
+	hasChanged := func(p *point) bool { return take(&p.changed) }
+	r.Steps = h.steps.columns(clock, h.stepLosses(), now.State != training, hasChanged)
 	r.Events = h.events.list(clock, func(e *event) bool { return take(&e.changed) })
 	if len(r.Epochs) > 0 || r.Periods != nil {
 		r.Scalars = h.scalars()

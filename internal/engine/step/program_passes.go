@@ -124,7 +124,9 @@ func (p *programPasses) hashResults(w *worker, h *sampleHash) {
 	h.sum = kernel.CRC32C(h.sum, p.byWorker[w.index].trailer)
 }
 
-func (p *programPasses) collect(ctx context.Context, w *worker, a *Attempt, c Contribution) (_ Contribution, err error) {
+func (p *programPasses) collect(
+	ctx context.Context, w *worker, a *Attempt, c Contribution,
+) (_ Contribution, err error) {
 	if !a.program.hasSamples() {
 		return c, nil
 	}

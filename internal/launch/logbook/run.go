@@ -109,7 +109,8 @@ func (b *Book) fromEntries() observe.Run {
 	r.Progress = &observe.Progress{Step: last.step, At: max(last.at, b.latest.At), Rate: last.rate, World: 1}
 	for i, p := range b.parts {
 		start := p.At - p.elapsed(p.time())
-		r.Events = append(r.Events, p.events(i, start, func(e observe.Event) uint64 { return stepAt(r.Steps, e.At) })...)
+		stepOf := func(e observe.Event) uint64 { return stepAt(r.Steps, e.At) }
+		r.Events = append(r.Events, p.events(i, start, stepOf)...)
 		setWorld(r.Steps, p, start)
 		r.Progress.World = cmp.Or(p.progress().World, r.Progress.World)
 	}

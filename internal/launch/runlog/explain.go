@@ -282,7 +282,9 @@ func (s *Summary) writeTotals(w io.Writer) {
 		grouped = " in rounds or pooled updates"
 	}
 	fmt.Fprintf(w, "steps        %d%s, usually %s apart; %s recomputed after failures\n", s.Steps, grouped, seconds(s.Interval), ui.Plural(recomputed, "state change"))
-	fmt.Fprintf(w, "retries      %d with other exponents, %d for results that were not finite, %d for sums that did not match\n", s.Retries.Exponents, s.Retries.Nonfinite, s.Retries.Doubted)
+	fmt.Fprintf(w, "retries      %d with other exponents, %d for results that were not finite, "+
+		"%d for sums that did not match\n",
+		s.Retries.Exponents, s.Retries.Nonfinite, s.Retries.Doubted)
 	if s.Shares > 0 {
 		fmt.Fprintf(w, "shares       changed %s; computed in total: %s\n", ui.Plural(s.Shares, "time"), s.computedShares())
 	}

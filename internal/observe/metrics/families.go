@@ -37,7 +37,8 @@ var numbers = []number{
 	gauge("run_learning_rate", "Learning rate of the last step.", func(s *train.Status) float64 { return float64(s.LR) }),
 	gauge("run_nodes", "Nodes that train together; 0 while this node is not one of them.", func(s *train.Status) float64 { return float64(s.Progress.World) }),
 	gauge("run_standby_nodes", "Nodes on standby.", standbyNodes),
-	gauge("run_repeated_attempts", "Steps that were retried with other exponents.", func(s *train.Status) float64 { return float64(s.Counters.Repeats) }),
+	gauge("run_repeated_attempts", "Steps that were retried with other exponents.",
+		func(s *train.Status) float64 { return float64(s.Counters.Repeats) }),
 
 	gauge("node_samples_per_second", "Throughput of this node, in samples per second.", ownSpeed),
 	gauge("node_progress_age_seconds", "Age of the progress that this node reports; 0 while it is current.",
