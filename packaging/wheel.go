@@ -35,6 +35,7 @@ Requires-Dist: numpy>=2.3.2
 Requires-Dist: platformdirs>=3
 Requires-Dist: protobuf>=4.25
 Requires-Dist: safetensors>=0.6.2
+Requires-Dist: xxhash>=3.6
 `
 
 // writeWheel writes the Python wheel of a program, if its platform has a tag. pip installs the program as a script, so it is on PATH

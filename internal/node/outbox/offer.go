@@ -32,7 +32,7 @@ type Offers struct{ Store *checkpoint.Store }
 
 // OpenOffers returns the offers that belong to a directory of checkpoints. It writes nothing.
 func OpenOffers(fsys checkpoint.FS, checkpoints string) (Offers, error) {
-	store, err := checkpoint.Open(fsys, rundir.EpochStates(checkpoints))
+	store, err := checkpoint.Open(checksumming{fsys}, rundir.EpochStates(checkpoints))
 	return Offers{store}, err
 }
 

@@ -2,8 +2,12 @@ package outbox
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/train/report"
@@ -30,5 +34,30 @@ func TestAnUnreadStateIsAnnouncedOnlyToItsOwnRun(t *testing.T) {
 	}
 	if _, err := Open(dir, own, count); err != nil || announced != 2 {
 		t.Errorf("got %d announcements and the error %v, want one for each command of the run", announced, err)
+	}
+}
+
+func TestOnlyALargeFileOfAnOfferHasAChecksum(t *testing.T) {
+	offers, err := OpenOffers(checkpoint.OS(), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	weight := checkpoint.Tensor{Name: "model/w", Shape: []int{leastChecksummed}, Data: make([]float32, leastChecksummed)}
+	state := &checkpoint.Snapshot{Epoch: 1, Job: []byte("{}"), Meta: []byte("{}"), Model: []checkpoint.Tensor{weight}}
+	path, err := offers.Put(state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	model := filepath.Join(path, "model.safetensors")
+	if all, err := filepath.Glob(filepath.Join(path, "*"+checksumSuffix)); err != nil || len(all) != 1 {
+		t.Fatalf("got the checksums %v and the error %v, want that of the model", all, err)
+	}
+	content, err := os.ReadFile(model)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := os.ReadFile(model + checksumSuffix)
+	if want := fmt.Sprintf("%016x", xxhash.Sum64(content)); string(got) != want || err != nil {
+		t.Errorf("got the checksum %q and the error %v, want %q", got, err, want)
 	}
 }

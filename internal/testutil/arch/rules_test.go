@@ -77,7 +77,7 @@ var middle = []string{"cluster", "allreduce", "shard", "nn", "optim", "checkpoin
 
 // libraries lists where each outside library may be imported: a pattern of files, or a directory with all below it.
 var libraries = map[string][]string{
-	"github.com/cespare/xxhash/v2":     {"internal/data/record/", "internal/data/column/id.go"},
+	"github.com/cespare/xxhash/v2":     {"internal/data/record/", "internal/data/column/id.go", "internal/node/outbox/"},
 	"github.com/ebitengine/purego":     {"internal/sys/card/cuda/"},
 	"github.com/gofrs/flock":           {"internal/sys/files/"},
 	"github.com/hashicorp/memberlist":  {"cluster/gossip*.go"},

@@ -2,12 +2,11 @@
 
 import hashlib
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 from dlnode._json import Json
-
-_CHUNK_BYTES = 1 << 20
 
 
 def within_run(reported: str) -> Path:
@@ -44,19 +43,30 @@ def newest_first(run: Path) -> Iterator[tuple[Path, Json]]:
             continue
 
 
-def is_intact(checkpoint: Path) -> bool:
-    """Report whether the files in a checkpoint match its manifest, so that the nodes would resume from it."""
+def is_intact(checkpoint: Path, is_verified: Callable[[Path], bool] = lambda _: False) -> bool:
+    """Report whether the files in a checkpoint match its manifest, so that the nodes would resume from it.
+
+    `is_verified` may vouch for a file by a faster check.
+    """
     try:
-        stored = [file for file in manifest(checkpoint)["files"] if (checkpoint / file["name"]).exists()]
+        sums = {checkpoint / file["name"]: file["sha256"] for file in manifest(checkpoint)["files"]}
         has_parts = weights(checkpoint).exists() and (checkpoint / "state.safetensors").exists()
-        return has_parts and all(sha256(checkpoint / file["name"]) == file["sha256"] for file in stored)
+        unverified = (path for path in sums if path.exists() and not is_verified(path))
+        return has_parts and _is_sealed(checkpoint) and all(sha256(path) == sums[path] for path in unverified)
     except (OSError, ValueError, KeyError, TypeError):
         return False
 
 
+def _is_sealed(checkpoint: Path) -> bool:
+    """A manifest has the SHA-256 of its own text, in which zeros stand for that hash."""
+    text, seal = (checkpoint / "manifest.json").read_bytes(), str(manifest(checkpoint)["seal"])
+    return hashlib.sha256(text.replace(seal.encode(), b"0" * len(seal))).hexdigest() == seal
+
+
 def sha256(path: Path) -> str:
-    digest = hashlib.sha256()
-    with path.open("rb") as file:
-        while chunk := file.read(_CHUNK_BYTES):
-            digest.update(chunk)
-    return digest.hexdigest()
+    return hash_of_file(path, hashlib.sha256)
+
+
+def hash_of_file(path: Path, new_hash: Callable[[], Any]) -> str:
+    with path.open("rb", buffering=0) as file:
+        return str(hashlib.file_digest(file, new_hash).hexdigest())

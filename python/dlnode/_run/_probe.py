@@ -12,7 +12,7 @@ from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
 from dlnode._run._process import INVALID_JOB, query
-from dlnode._run._tensors import read_arrays, read_sizes, save_variables
+from dlnode._run._tensors import Vectors, save_variables
 
 
 class Stepped(NamedTuple):
@@ -45,16 +45,11 @@ def run_step(
     vectors = {f"batch/{i}": _stored(tensor) for i, tensor in enumerate(batch) if tensor.size}
     save_variables(directory / "inputs.safetensors", entries, (state[entry.name] for entry in entries), vectors)
     _probe(directory, file, "inputs.safetensors", "results.safetensors")
-    results = directory / "results.safetensors"
-
-    def read(name: str) -> Any:
-        ((_, array),) = read_arrays(results, [name])  # an open file would keep all that was read in memory
-        return array
-
+    results = Vectors(directory / "results.safetensors")
     changing = (entry for entry in entries if entry.role != FROZEN)
-    after = {entry.name: summary(decoded(entry, read(stored_name(entry)))) for entry in changing}
-    names = [name for name, _ in read_sizes(results) if name.startswith("log/")]
-    return Stepped(after, {name.removeprefix("log/"): summary(read(name)) for name in names})
+    after = {entry.name: summary(decoded(entry, results.read(stored_name(entry)))) for entry in changing}
+    names = [name for name in results.described if name.startswith("log/")]
+    return Stepped(after, {name.removeprefix("log/"): summary(results.read(name)) for name in names})
 
 
 def _probe(directory: Path, file: bytes, *arguments: str) -> Json:

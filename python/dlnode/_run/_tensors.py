@@ -15,6 +15,7 @@ import safetensors.numpy
 from dlnode._graph._state import Entry, encoded, stored_name
 
 _STORED_TYPES = {"": ("F32", 4), "bfloat16": ("BF16", 2), "float16": ("F16", 2)}  # each with the bytes of an element
+_MOST_HEADER_BYTES = 100_000_000  # that the format allows
 
 
 def save_arrays(path: Path, arrays: Mapping[str, Any]) -> None:
@@ -62,6 +63,27 @@ def _stored_shape(entry: Entry) -> tuple[int, ...]:
 
 def load_arrays(path: Path) -> dict[str, Any]:
     return dict(safetensors.numpy.load_file(path))
+
+
+class Vectors:
+    """The tensors of a file that the program has written, which are all float32. Each is read when it is asked for."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        with path.open("rb") as file:
+            size = int.from_bytes(file.read(8), "little")
+            if size > _MOST_HEADER_BYTES:
+                raise ValueError(f"{path} is corrupt")
+            header = dict(json.loads(file.read(size)))
+        self._start, self.described = 8 + size, {name: x for name, x in header.items() if name != "__metadata__"}
+
+    def read(self, name: str) -> Any:
+        """NumPy reads into huge pages. That is faster than the package safetensors."""
+        described = self.described[name]
+        (start, end), shape = described["data_offsets"], described["shape"]
+        if described["dtype"] != "F32" or end - start != 4 * math.prod(shape) or end > self.path.stat().st_size:
+            raise ValueError(f"{self.path} has an invalid tensor {name}")
+        return np.fromfile(self.path, "<f4", math.prod(shape), offset=self._start + start).reshape(shape)
 
 
 def read_arrays(path: Path, names: Collection[str]) -> Iterator[tuple[str, Any]]:

@@ -7,23 +7,22 @@ and never on timing. So their draws of random numbers interleave in the same way
 """
 
 import collections
-import hashlib
 import math
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from dlnode._data._blocks import Writer
 from dlnode._data._pace import Pace, Remedies
-from dlnode._graph._state import WEIGHT_ROLES
 from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
 from dlnode.torch._cuda._cards import Cards
-from dlnode.torch._jobs import Demand, Jobs, digests_of
+from dlnode.torch._jobs import Demand, Jobs
 from dlnode.torch._lost import Lost
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._objects import Objects, Shown, Values
+from dlnode.torch._runs._hashes import ModelHash
 from dlnode.torch._source import Source
 from dlnode.torch._trace import _audit, _results
 from dlnode.torch._trace._code import users_line
@@ -78,7 +77,7 @@ class Call:
         self.source = Source(batches, axis, self.tracer, self.objects.reading)
         self._lost = [path for path, tensor in self.tracer.snapshot.tensors.items() if isinstance(tensor, Lost)]
         self.updates = Updates(self.tracer, self.source, is_training, self._lost)
-        self.model_sha256 = ""  # once a training call has ended
+        self.model_hash: ModelHash | None = None  # once a training call has ended
         self.taken: Taken | None = None  # the batch of the last result
         self.is_done = False  # whether the user's objects are their own again
 
@@ -115,6 +114,7 @@ class Call:
 
     def _epoch(self, demand: Demand) -> Generator[Any]:
         """Yield the results of the next updates, as far as one run can compute them."""
+        self.model_hash = None  # it keeps the weights of the previous epoch
         self._require_no_changes(demand.first)
         self.tracer.attempts.collect(self.tracer.snapshot)
         nodes = self._nodes = self.jobs.nodes_for(demand, self.updates.seed)
@@ -222,19 +222,15 @@ class Call:
     def _end_epoch(self, nodes: Nodes, demand: Demand) -> None:
         self.objects.arm()
         self.tracer.attempts.collect(self.tracer.snapshot)
-        for variable, value in nodes.last_state(self._written).items():
-            variable.value = value
-        digests = demand.digests | digests_of(self._written)
+        digests = demand.digests | nodes.last_state(self._written)
         for variable, index in nodes.layout.places.items():
             nodes.digests[index] = digests.get(variable)
-        if self.is_training:
-            weights = sorted((v.path, digest) for v, digest in digests.items() if v.role in WEIGHT_ROLES)
-            self.model_sha256 = hashlib.sha256("".join(digest for _, digest in weights).encode()).hexdigest()
+        self.model_hash, nodes.model_hash = nodes.model_hash, None
         self._nodes, self._base = None, self._last
 
     def _cut(self) -> None:
         """End the running epoch at the last result, and stop its nodes."""
-        nodes, self.model_sha256 = self._nodes, ""
+        nodes, self.model_hash = self._nodes, None
         assert nodes, "an epoch is running"
         self._pending.clear()
         if self._last is not self._base:

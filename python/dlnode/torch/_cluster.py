@@ -17,6 +17,7 @@ from dlnode.torch._cuda._stand_ins import standing_in
 from dlnode.torch._jobs import Jobs, OtherRulesError
 from dlnode.torch._page._calls import Page
 from dlnode.torch._runs._finished import uncaught_error
+from dlnode.torch._runs._hashes import ModelHash
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._experience import Experience
 
@@ -32,10 +33,6 @@ class Cluster(Options):
 
     With `device=`, the script may put its tensors on a card. If this machine has none, the CPU stands in for it from
     the creation of the cluster until it is closed, and `torch.cuda.is_available()` stays False.
-
-    Attributes:
-        model_sha256: A hash of the parameters and buffers that the last call of `train` has used, as it has left them.
-            It is the same wherever the model was trained. It is empty unless that call has reached its end.
     """
 
     __doc__ = f"{__doc__}\n    {Options.__doc__}"
@@ -44,9 +41,17 @@ class Cluster(Options):
         super().__post_init__()
         require_supported_release()
         self._session: _Session | None = None
-        self.model_sha256 = ""
+        self._model_hash: ModelHash | None = None
         self._end_stand_ins: Callable[[], Any] | None = None
         self._open()
+
+    @property
+    def model_sha256(self) -> str:
+        """A hash of the parameters and buffers that the last call of `train` has used, as it has left them.
+
+        It is the same wherever the model was trained. It is empty unless that call has reached its end.
+        """
+        return self._model_hash.hexdigest() if self._model_hash else ""
 
     def _open(self) -> None:
         if self.device and not self._end_stand_ins:
@@ -65,6 +70,8 @@ class Cluster(Options):
             if session:
                 self._finalizer.detach()
                 session.close(error)
+            if self._model_hash:
+                self._model_hash.parts()  # which frees its copy of the weights
         finally:
             if end_stand_ins:
                 end_stand_ins()
@@ -120,7 +127,7 @@ class Cluster(Options):
     def _results_of_call(self, session: _Session, begin: Callable[[], Call]) -> Iterator[Any]:
         call = begin()
         if call.is_training:
-            self.model_sha256 = ""
+            self._model_hash = None
         with session.leaving(call), contextlib.closing(session.page.results_of(call)) as results:
             for result in results:
                 self._note_hash(call)
@@ -134,8 +141,8 @@ class Cluster(Options):
             self._note_hash(call)
 
     def _note_hash(self, call: Call) -> None:
-        if call.is_done and call.model_sha256:
-            self.model_sha256 = call.model_sha256
+        if call.is_done and call.model_hash:
+            self._model_hash = call.model_hash
 
 
 class _Session:

@@ -35,19 +35,18 @@ from dlnode._run._workspace import Run, Workspace
 from dlnode.torch._nodes import Nodes, Outcome
 from dlnode.torch._runs import _interrupted
 from dlnode.torch._runs._finished import Candidate, End, Shelf
+from dlnode.torch._runs._hashes import digests_of
 from dlnode.torch._runs._identity import Identity, hash_of_code, hash_of_json, hash_of_tensors, this_tracer
 from dlnode.torch._runs._journal import CorruptError, Head, Journal
 from dlnode.torch._runs._lag import Lag
 from dlnode.torch._runs._old_journal import COMPARED_UPDATES, OldJournal
 from dlnode.torch._runs._replay import Replay
-from dlnode.torch._runs._slots import Form, Slot, State, digests_of
+from dlnode.torch._runs._slots import Form, Slot, State
 from dlnode.torch._trace._changes import refusal
 from dlnode.torch._trace._results import room_for
 from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, frozen_among, idle_program
 from dlnode.torch._trace._tensors import bits_of
 from dlnode.torch._updates import Update
-
-__all__ = ["Demand", "Jobs", "OtherRulesError", "digests_of"]
 
 _EVALUATED_BYTES, _EVALUATED_SAMPLES = 32 << 20, 1024  # so that most batches of `evaluate` fit the run of a `train`
 _CONSTANT_BYTES = 1 << 20  # of the tensors that `evaluate` reads beside those of the run, and that its program can have
@@ -311,8 +310,11 @@ class Jobs:
         small = () if outcome.is_cut else self.lag.never_lagging(outcome.values)
         values = [(indices[variable], bits_of(outcome.values[variable]).tobytes().hex()) for variable in small]
         self.lag.note_written(outcome.values)
+        end = End(outcome.batches, outcome.is_cut, digests, values, outcome.failure)
+        if outcome.model_hash:  # a repeated script may lack the weights when it asks for their hash
+            end.weights = [(indices[variable], part) for variable, part in outcome.model_hash.parts().items()]
         try:
-            shelf.add(journal, End(outcome.batches, outcome.is_cut, digests, values, outcome.failure), outcome.state)
+            shelf.add(journal, end, outcome.state)
         except OSError as error:  # the script has its model all the same
             say(f"cannot keep the call in {shelf.directory}, so a repeated script would train it again: {error}")
             return

@@ -6,7 +6,7 @@ import os
 import re
 import shutil
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -26,9 +26,10 @@ from dlnode._run._history import History
 from dlnode._run._options import Options
 from dlnode._run._states import States
 from dlnode._run._workspace import Run
+from dlnode.torch._runs._hashes import FixedWeights, ModelHash, digest_of, is_intact
 from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json, short_hash
 from dlnode.torch._runs._journal import Journal
-from dlnode.torch._runs._slots import Form, Slot, State, digests_of, note_digests
+from dlnode.torch._runs._slots import Form, Reader, Slot, State
 from dlnode.torch._trace._results import Words
 from dlnode.torch._trace._steps import Layout, Step, Variable, idle_program
 from dlnode.torch._updates import Update
@@ -46,7 +47,8 @@ class Outcome(NamedTuple):
     values: Mapping[Variable, Any]  # of the variables that it has written
     digests: dict[Variable, str]  # of those
     state: State | None  # None for an evaluation
-    failure: tuple[int, str, int] | None = None  # the end of the next update, its error, and the exit code
+    failure: tuple[int, str, int] | None  # the end of the next update, its error, and the exit code
+    model_hash: ModelHash | None  # if it has trained to its end
 
 
 class Nodes:
@@ -62,11 +64,12 @@ class Nodes:
         self.on_end: Callable[[Outcome], None] = _ignore  # is called before the journal ends
         self.code = self.tracer = ""  # as in the Identity of the running call
         self.has_trained = False  # whether an epoch has changed its state
+        self.model_hash: ModelHash | None = None  # once the latest epoch has trained to its end
         self.sent = 0
         self.shown = 0  # the batches whose state the user's code may ask for; no earlier one is needed
         self._owner = os.getpid()
         self._main = _job_file.read(run.path / "job.yaml")["program"]["steps"].encode()
-        self._programs = Programs()
+        self._programs, self._fixed_weights = Programs(), FixedWeights()
         self._keys: weakref.WeakKeyDictionary[Step, tuple[bytes, str]] = weakref.WeakKeyDictionary()  # in this epoch
         self._indices: dict[Variable, int] = {}  # in the call
         self._is_open = self._is_stopped = False
@@ -118,7 +121,7 @@ class Nodes:
         self.sent, self.shown, self._reported = 0, 0, 0
         self._earlier = self.writer.position.batches - journal.head.first_batch
         self._indices = {variable: index for index, variable in enumerate(variables)}
-        self._state = self._failure = None
+        self._state = self._failure = self.model_hash = None
         self._keys.clear()
         if not is_training:  # an epoch must begin with a train step
             program = as_text(idle_program(self.layout, form.size))
@@ -251,37 +254,42 @@ class Nodes:
             self._pass_state(path)
 
     def _pass_state(self, path: Path) -> None:
-        if _checkpoints.is_intact(path):
+        if is_intact(path):
             self.states.keep_epoch(path)
         else:
             shutil.rmtree(path)
 
     # States
 
-    def last_state(self, variables: list[Variable]) -> dict[Variable, Any]:
-        """End the epoch, give some variables their values after it, and return these."""
+    def last_state(self, variables: list[Variable]) -> dict[Variable, str]:
+        """End the epoch, give some variables their values after it, and return the digests of these."""
         while self.layout.kind == "train" and not self._state:
             self.wait()
         offered, self.on_progress = self._state, _ignore
         state = offered and self._verified(offered, self.journal.first_step + self.sent)
-        for variable in variables if state else ():  # one at a time, so that no second state is in memory
-            variable.value = self._read(state, variable)
-        values = {variable: variable.value for variable in variables} if state else {}
+        values = {}
+        if state:
+            for variable, value in self._read(state, variables):  # one at a time, so that no second state is in memory
+                values[variable] = variable.value = value
+            self.model_hash = ModelHash(self._indices, self._fixed_parts(values.keys()))
         outcome = self._outcome(self.sent, False, values, state)
         if outcome.state:
             self.digests, self.has_trained = outcome.state.digests, True
         self.on_end(outcome)
-        note_digests(outcome.digests)
         self.journal.end()
         self.states.end_process()
         if offered and offered == state:
             self.states.keep_epoch(offered)
         self._is_open = False
-        return values
+        return outcome.digests
+
+    def _fixed_parts(self, written: Container[Variable]) -> dict[Variable, str]:
+        """Return the SHA-256 of the weights that the epoch has only read."""
+        return self._fixed_weights.parts(variable for variable in self._indices if variable not in written)
 
     def _verified(self, offered: Path, step: int) -> Path:
         """Return the state of an epoch. If that is corrupt, this machine computes it again."""
-        if _checkpoints.is_intact(offered):
+        if is_intact(offered):
             return offered
         say(f"{offered} is corrupt, so this machine computes that state again")
         shutil.rmtree(offered)
@@ -289,11 +297,11 @@ class Nodes:
         return self.states.after(step)
 
     def _outcome(self, end: int, is_cut: bool, values: Mapping[Variable, Any], state: Path | None) -> Outcome:
-        digests, of_slots = digests_of(values), list(self.digests)
+        digests, of_slots = {variable: digest_of(value) for variable, value in values.items()}, list(self.digests)
         for variable, digest in digests.items():
             of_slots[self.layout.places[variable]] = digest
         described = State(state, self.form.slots, of_slots) if state else None
-        return Outcome(end, is_cut, values, digests, described, self._failure)
+        return Outcome(end, is_cut, values, digests, described, self._failure, self.model_hash)
 
     def state_after(self, end: int, variables: list[Variable]) -> dict[Variable, Any]:
         """Return the values of some variables after an update, which this machine computes again.
@@ -304,7 +312,7 @@ class Nodes:
         step = self.journal.first_step + end
         self.states.keep_checkpoint(step)
         state = self.states.after(step)
-        values = {variable: self._read(state, variable) for variable in variables}
+        values = dict(self._read(state, variables))
         if self._is_stopped and self.on_end is not _ignore:
             self.has_trained = True
             self.on_end(self._outcome(end, True, values, state))
@@ -314,10 +322,9 @@ class Nodes:
         """Report whether `state_after` can answer. In a resumed call, the earlier states are gone."""
         return self.states.base_step <= self.journal.first_step + end
 
-    def _read(self, state: Path | None, variable: Variable) -> Any:
-        assert state, "the epoch has trained"
-        index = self.layout.places[variable]
-        return self.form.slots[index].read(state, index)
+    def _read(self, state: Path, variables: list[Variable]) -> Iterator[tuple[Variable, Any]]:
+        reader = Reader(state, self.form.slots)
+        return ((variable, reader.read(self.layout.places[variable])) for variable in variables)
 
     def stop(self) -> None:
         """End the nodes, which save their state. The run keeps all that it needs to resume."""

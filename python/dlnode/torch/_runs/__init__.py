@@ -13,5 +13,6 @@ These modules speak of *calls*, although a call whose batches need several epoch
     _finished       the finished calls, and which of their states are kept
     _replay         gives the results of finished calls, with a run whose nodes start only if they have to
     _lag            the tensors that lack their values meanwhile, since their state was not kept
+    _hashes         the digests of values, the hash of the model, and the check of a state
     _slots          the variables of a run, and how they are read from a state
 """

@@ -17,7 +17,7 @@ import os
 import shutil
 import sys
 import tempfile
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -47,6 +47,7 @@ class End:
     failure: tuple[int, str, int] | None = None  # the end of the next update, its error, and the exit code
     follows: str = ""  # the name of the previous call that trained
     depth: int = 0  # the number of those
+    weights: list[tuple[int, str]] = field(default_factory=list)  # the SHA-256 of each after a call that has trained
 
 
 @dataclass(eq=False)

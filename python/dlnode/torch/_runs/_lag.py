@@ -16,8 +16,9 @@ import torch
 
 from dlnode.torch import _private
 from dlnode.torch._lost import Lost
+from dlnode.torch._runs._hashes import digest_of
 from dlnode.torch._runs._journal import CorruptError
-from dlnode.torch._runs._slots import Content, State, digest_of
+from dlnode.torch._runs._slots import Content, State
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Trace, Variable
 from dlnode.torch._tripwire import Tripwire
@@ -164,12 +165,12 @@ class Lag:
 
     def fill(self, state: State, is_verified: bool) -> None:
         """Give all that lags its value, as far as a state has it. Raise CorruptError if a value has another digest."""
-        places, holders = state.places(), dict[Content, list[Any]]()
+        places, reader, holders = state.places(), state.reader(), dict[Content, list[Any]]()
         self._find_sources()  # also in the traces of later epochs
         for holder, content in [*self.variables.items(), *self._tensors.values()]:
             holders.setdefault(content, []).append(holder)
         for content in holders.keys() & places.keys():
-            value = state.read(places[content])
+            value = reader.read(places[content])
             if not is_verified and digest_of(value) != content.digest:
                 raise CorruptError(f"{state.path} is corrupt")
             for index, holder in enumerate(holders[content]):

@@ -13,8 +13,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import safetensors
-
 from dlnode._data import _blocks
 from dlnode._data._encoding import Tensors
 from dlnode._data._results import Reported
@@ -25,15 +23,16 @@ from dlnode._run._options import Options
 from dlnode._run._workspace import Run
 from dlnode.torch._nodes import Nodes
 from dlnode.torch._runs._finished import Candidate, Finished, Shelf
+from dlnode.torch._runs._hashes import ModelHash, digest_of
 from dlnode.torch._runs._identity import Fed
 from dlnode.torch._runs._journal import CorruptError, Journal
 from dlnode.torch._runs._lag import Lag
-from dlnode.torch._runs._slots import Content, Form, State, digest_of, note_digests
+from dlnode.torch._runs._slots import Content, Form, State
 from dlnode.torch._trace._steps import Variable
 
 _SHARE_OF_DISK = 4  # the feed takes at most the inverse of this of the free space, or else it is dropped
 
-_READ_ERRORS = FileNotFoundError, KeyError, ValueError, safetensors.SafetensorError  # of a corrupt state
+_READ_ERRORS = FileNotFoundError, KeyError, ValueError, TypeError  # of a corrupt state
 
 
 @dataclass
@@ -133,7 +132,7 @@ class Replay(Nodes):
     def _digests(self, match: _Match) -> dict[Variable, str]:
         return {match.variables[index]: digest for index, digest in match.call.end.digests if index in match.variables}
 
-    def last_state(self, variables: list[Variable]) -> dict[Variable, Any]:
+    def last_state(self, variables: list[Variable]) -> dict[Variable, str]:
         if not (match := self._ending_at(self.sent, False, variables)):
             self._wake_within(self._difference)
             return super().last_state(variables)
@@ -151,8 +150,10 @@ class Replay(Nodes):
             self.has_trained = True
         self._is_open, self.on_progress = False, lambda _: None
         self._fill_from(match.call)
-        note_digests({variable: digests[variable] for variable in variables})
-        return {variable: variable.value for variable in variables}
+        if self.layout.kind == "train":
+            known = {match.variables[i]: part for i, part in match.call.end.weights if i in match.variables}
+            self.model_hash = ModelHash(self._indices, known)
+        return {variable: digests[variable] for variable in variables}
 
     def _fill_from(self, call: Finished) -> None:
         try:
@@ -245,8 +246,8 @@ class Replay(Nodes):
 
 
 def _read(state: State, digests: dict[Variable, str]) -> dict[Variable, Any]:
-    places = state.places()
-    values = {v: state.read(places[Content(digest, v.dtype, v.shape)]) for v, digest in digests.items()}
+    places, reader = state.places(), state.reader()
+    values = {v: reader.read(places[Content(digest, v.dtype, v.shape)]) for v, digest in digests.items()}
     if any(digest_of(values[variable]) != digest for variable, digest in digests.items()):
         raise CorruptError(f"{state.path} is corrupt")
     return values

@@ -1,9 +1,5 @@
 """The variables of a run, and how they are read from one of its states."""
 
-import hashlib
-import weakref
-from collections.abc import Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -14,34 +10,8 @@ from dlnode._graph._layouts import inverse, pick
 from dlnode._graph._state import FROZEN, Entry, decoded, entry_of, stored_name
 from dlnode._json import Json
 from dlnode._run import _checkpoints
-from dlnode._run._tensors import read_arrays
+from dlnode._run._tensors import Vectors
 from dlnode.torch._trace._steps import FILLER, Variable
-from dlnode.torch._trace._tensors import bits_of
-
-# The digests that the end of an epoch has left for the next call of `digests_of`, each with its value.
-_noted: weakref.WeakKeyDictionary[Variable, tuple[torch.Tensor | None, str]] = weakref.WeakKeyDictionary()
-
-
-def digest_of(tensor: torch.Tensor) -> str:
-    return hashlib.sha256(bits_of(tensor).reshape(-1).view("uint8")).hexdigest()
-
-
-def digests_of(variables: Iterable[Variable] | Mapping[Variable, torch.Tensor]) -> dict[Variable, str]:
-    """Return the digests of the values of some variables: their own, or those that a mapping gives them."""
-    pairs = variables.items() if isinstance(variables, Mapping) else ((v, v.value) for v in variables)
-    values = {variable: value for variable, value in pairs if value is not None}
-
-    def digest(variable: Variable) -> str:
-        value, noted = _noted.pop(variable, (None, ""))
-        return noted if value is values[variable] else digest_of(values[variable])
-
-    with ThreadPoolExecutor() as pool:
-        return dict(zip(values, pool.map(digest, values)))
-
-
-def note_digests(digests: Mapping[Variable, str]) -> None:
-    """Save the next call of `digests_of` the hashing of some variables."""
-    _noted.update({variable: (variable.value, digest) for variable, digest in digests.items()})
 
 
 class Slot(NamedTuple):
@@ -64,14 +34,21 @@ class Slot(NamedTuple):
     def entry(self, index: int) -> Entry:
         return entry_of(f"v/{index}", self.role, self.dtype, tuple(pick(self.shape, self.order)), self.path)
 
-    def read(self, state: Path, index: int) -> torch.Tensor:
-        """Return the value that a checkpoint has for this slot."""
-        entry = self.entry(index)
-        for file in files_of(state):
-            for _, array in read_arrays(file, [stored_name(entry)]):
-                value = torch.from_numpy(decoded(entry, array)).to(getattr(torch, self.dtype))
-                return value.permute(inverse(list(self.order))).contiguous()
-        raise ValueError(f"{state} lacks {self.path}")
+
+class Reader:
+    """Reads the values of some slots from a checkpoint."""
+
+    def __init__(self, state: Path, slots: list[Slot]) -> None:
+        self.state, self.slots = state, slots
+        self._files = {name: file for file in map(Vectors, files_of(state)) for name in file.described}
+
+    def read(self, index: int) -> torch.Tensor:
+        slot = self.slots[index]
+        entry = slot.entry(index)
+        if (name := stored_name(entry)) not in self._files:
+            raise ValueError(f"{self.state} lacks {slot.path}")
+        value = torch.from_numpy(decoded(entry, self._files[name].read(name))).to(getattr(torch, slot.dtype))
+        return value.permute(inverse(list(slot.order))).contiguous()
 
 
 def files_of(state: Path) -> list[Path]:
@@ -98,8 +75,8 @@ class State(NamedTuple):
         pairs = (pair for pair in enumerate(zip(self.slots, self.digests)) if pair[1][0].role != FROZEN)
         return {Content(digest, slot.dtype, slot.shape): index for index, (slot, digest) in pairs}
 
-    def read(self, index: int) -> torch.Tensor:
-        return self.slots[index].read(self.path, index)
+    def reader(self) -> Reader:
+        return Reader(self.path, self.slots)
 
 
 @dataclass

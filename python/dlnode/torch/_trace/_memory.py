@@ -4,6 +4,7 @@ import ctypes
 import gc
 import platform
 
+import numpy as np
 import torch
 
 from dlnode.torch import _private
@@ -17,6 +18,14 @@ _GLIBC = ctypes.CDLL(None) if platform.libc_ver()[0] == "glibc" else None
 
 def is_large(tensor: torch.Tensor) -> bool:
     return not torch.nn.parameter.is_lazy(tensor) and tensor.numel() > _LARGE_TENSOR
+
+
+def clone(tensor: torch.Tensor) -> torch.Tensor:
+    """Like `Tensor.clone`, but NumPy allocates a large copy. It asks for huge pages, which are three times as fast."""
+    if not (is_large(tensor) and tensor.is_cpu and tensor.is_contiguous()):
+        return tensor.clone()
+    memory = torch.frombuffer(np.empty(tensor.nbytes, "uint8"), dtype=tensor.dtype)  # a recording replaces from_numpy
+    return memory.view(tensor.shape).copy_(tensor)
 
 
 def has_large_state(snapshot: Snapshot) -> bool:

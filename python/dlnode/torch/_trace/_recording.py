@@ -483,7 +483,7 @@ class Recording:
             like = outside.tensor if outside.tensor.shape == outside.alias.shape else outside.alias
             variable = self.variables.at(self._paths[key], like, self.before, outside.before)
             if variable.value is outside.alias:  # a dry recording has made no copy
-                variable.value = outside.before.clone()
+                variable.value = _memory.clone(outside.before)
             reads[variable], self.starts[variable] = outside.input, outside.before
         return reads
 

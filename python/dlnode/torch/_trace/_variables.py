@@ -8,7 +8,7 @@ import torch
 from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._rules._images import kernel_order
-from dlnode.torch._trace._memory import is_large
+from dlnode.torch._trace._memory import clone, is_large
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Variable
 from dlnode.torch._trace._tensors import key_of, stored_type_of
@@ -82,7 +82,7 @@ class Variables:
             value = variable and variable.value
             if value is not None and value.dtype == tensor.dtype and torch.equal(value, tensor):
                 return value
-        return tensor.clone()
+        return clone(tensor)
 
     def forget_values(self) -> None:
         """Free their memory, once the user's tensors have them."""
