@@ -8,6 +8,7 @@ from typing import Any
 import keras
 
 from dlnode._refusals import Refusals, require, warn
+from dlnode._run import _plans
 from dlnode.keras._callbacks._roles import Callbacks
 from dlnode.keras._data._batches import Batch
 from dlnode.keras._data._source import Reading, Source
@@ -114,7 +115,7 @@ class Sizing:
 
     @property
     def link_flag(self) -> str:
-        return f"--link={self.link or '1Gbit'}"
+        return _plans.link_flag(self.link)
 
     def enlarges_batch(self, request: Request) -> bool:
         """Report whether `machines` has the meaning of an earlier release, whose stored run a fit may resume."""

@@ -25,7 +25,7 @@ from dlnode._graph._state import FROZEN
 from dlnode._json import Json
 from dlnode._messages import say
 from dlnode._refusals import TranslationError, require
-from dlnode._run import _gain, _job_file
+from dlnode._run import _gain, _job_file, _plans
 from dlnode._run._child import ProgramError
 from dlnode._run._options import Options
 from dlnode._run._pooling import Pooling
@@ -42,7 +42,7 @@ from dlnode.torch._runs._lag import Lag
 from dlnode.torch._runs._old_journal import COMPARED_UPDATES, OldJournal
 from dlnode.torch._runs._replay import Replay
 from dlnode.torch._runs._slots import Form, Slot, State
-from dlnode.torch._trace._changes import refusal
+from dlnode.torch._trace._changes import line_of_change
 from dlnode.torch._trace._results import room_for
 from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, frozen_among, idle_program
 from dlnode.torch._trace._tensors import bits_of
@@ -230,22 +230,21 @@ class Jobs:
             batch = {"global": step.samples, "microbatch": step.samples, "pooled": self.pooling.batches}
             return {"batch": batch, "notes": []}
         plan = plan_step(directory, step.alone())
-        if not self.options.microbatch:
-            return plan
-        microbatch = min(self.options.microbatch, step.samples)
-        changes = {"nodes": -(-step.samples // microbatch), "limit": "of its microbatch"}
-        return plan | changes | {"batch": plan["batch"] | {"microbatch": microbatch}}
+        wanted = self.options.microbatch
+        return _plans.with_microbatch(plan, plan["batch"], wanted) if wanted else plan
 
     def _pooled_plan(self, step: Step, directory: Path) -> Json:
         pooling, optimizers = Pooling(self.options.machines), step.trace.optimizers
         require(optimizers, "machines= scales the learning rate, so the step must call an optimizer of torch.optim")
-        flags = f"--machines={pooling.batches}", f"--link={self.options.link or '1Gbit'}"
+        file, layout = step.alone(pooling.batches), step.own_layout()
+        variables = {layout.entries[index].name: variable for variable, index in layout.places.items()}
+        labels = {name: variable.path for name, variable in variables.items()}
+        are_sgd = (isinstance(optimizer, torch.optim.SGD) for optimizer in optimizers)
         try:
-            plan = plan_step(directory, step.alone(pooling.batches), *flags)
-        except TranslationError as error:
-            raise refusal(step, error) from None
-        description = pooling.describe(plan, (isinstance(optimizer, torch.optim.SGD) for optimizer in optimizers))
-        return plan | {"notes": [description, *plan["notes"]]}
+            return _plans.pooled_plan(directory, file, pooling, self.options.link, are_sgd, labels)
+        except _plans.UnpoolableError as error:
+            line = line_of_change(step, map(variables.__getitem__, error.names))
+            raise TranslationError(f"{line}: with machines=, {error}") from None
 
     def _numerics(self, demand: Demand) -> list[Any]:
         """Return all of a job that affects the bits of a call."""

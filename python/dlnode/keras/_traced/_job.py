@@ -3,7 +3,6 @@
 import copy
 import json
 import math
-import re
 from pathlib import Path
 
 import numpy as np
@@ -13,9 +12,8 @@ from dlnode._data._samples import InexactSamples
 from dlnode._graph._file import as_text, from_text
 from dlnode._json import Json
 from dlnode._refusals import TranslationError
-from dlnode._run import _job_file
+from dlnode._run import _job_file, _plans
 from dlnode._run._pooling import Pooling
-from dlnode._run._probe import plan_step
 from dlnode._run._workspace import Run
 from dlnode.keras import _optimizer, _private, _versions
 from dlnode.keras._arguments import Request, Sizing
@@ -73,23 +71,18 @@ class Tracing(TracedModel):
     def plan(self, job: Json, sizing: Sizing, directory: Path) -> Json:
         if self.pooling:
             return self._pooled_plan(self.pooling, sizing, directory)
-        batch, plan = job["batch"], self.checked_plan
-        microbatch = min(batch.get("microbatch") or plan["batch"]["microbatch"], batch["global"])
-        limit = "of its microbatch" if "microbatch" in batch else plan["limit"]
-        nodes = math.ceil(batch["global"] / microbatch)
-        return plan | {"batch": batch | {"microbatch": microbatch}, "nodes": nodes, "limit": limit}
+        return _plans.with_microbatch(self.checked_plan, job["batch"], job["batch"].get("microbatch"))
 
     def _pooled_plan(self, pooling: Pooling, sizing: Sizing, directory: Path) -> Json:
         """Raise TranslationError if a step changes a variable in a way that cannot be pooled."""
-        try:
-            plan = plan_step(directory, self._file(), f"--machines={pooling.batches}", sizing.link_flag)
-        except TranslationError as error:
-            labels = {e.name: getattr(e.variable, "path", e.label) for e in self.captured.state.entries}
-            cause = re.sub(r"\w+/\d+", lambda name: labels.get(name[0], name[0]), error.parts[0].rpartition(": ")[2])
-            raise TranslationError(f"machines=: {cause}. Remove machines=") from None
+        file = self._file()
+        labels = {entry.name: getattr(entry.variable, "path", entry.label) for entry in self.captured.state.entries}
         used = self.captured.tracer.origins.optimizers
         optimizers = [applied for optimizer in used for applied in _private.applied_optimizers(optimizer)]
-        return plan | {"notes": [pooling.describe(plan, map(is_sgd, optimizers)), *plan["notes"]]}
+        try:
+            return _plans.pooled_plan(directory, file, pooling, sizing.link, map(is_sgd, optimizers), labels)
+        except _plans.UnpoolableError as error:
+            raise TranslationError(f"machines=: {error}") from None
 
     def _with_rate(self, job: Json, start: int) -> Json:
         """A step without a variable for its rate computes that itself."""

@@ -6,11 +6,10 @@ The nodes pool only batches whose steps change the state alike. They test that e
 import collections
 import functools
 import operator
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from typing import NamedTuple
 
 from dlnode._graph._functions import POOL, Op, Value
-from dlnode._refusals import TranslationError
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._steps import Step, Trace, Variable
 
@@ -82,11 +81,7 @@ def _union(bits: Mapping[Value, int], values: list[Value]) -> int:
     return functools.reduce(operator.or_, (bits[value] for value in values), 0)
 
 
-def refusal(step: Step, error: TranslationError) -> TranslationError:
-    """Reword the reason for which the nodes cannot pool a step, with the tensor and the line that changes it."""
-    cause, line = error.parts[0].rpartition(": ")[2], str(users_line())
-    for index, variable in enumerate(step.variables):
-        if f" v/{index} " in cause:
-            cause, op = cause.replace(f" v/{index} ", f" {variable.path} "), step.writes[variable].op
-            line = op.origin.partition(" at ")[2] if op else line
-    return TranslationError(f"{line}: with machines=, {cause}. Remove machines=")
+def line_of_change(step: Step, variables: Iterable[Variable]) -> str:
+    """Return the line at which a step changes one of some variables, or else that of the call."""
+    values = (step.writes[variable] for variable in variables if variable in step.writes)
+    return next((value.op.origin.partition(" at ")[2] for value in values if value.op), str(users_line()))
