@@ -20,6 +20,7 @@ from dlnode.torch._runs._finished import uncaught_error
 from dlnode.torch._runs._hashes import ModelHash
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._experience import Experience
+from dlnode.torch._trace._schedulers import noting_new_schedulers
 
 OLDEST, NEWEST = "2.11", "2.16"  # the supported releases of PyTorch; CI tests both
 
@@ -157,6 +158,8 @@ class _Session:
         self._is_closed = False
         self._call: Call | None = None
         self._failure: BaseException | None = None  # of a call that the loop has left, which has no caller
+        self._patches = contextlib.ExitStack()
+        self._patches.enter_context(noting_new_schedulers())
 
     @property
     def is_own(self) -> bool:
@@ -224,6 +227,7 @@ class _Session:
     def close(self, error: BaseException | None) -> None:
         """After an error, keep all by which a restarted script can continue."""
         self._is_closed = True
+        self._patches.close()
         if not self.is_own:
             return
         with contextlib.ExitStack() as stack:

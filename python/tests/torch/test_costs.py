@@ -270,6 +270,20 @@ def test_a_scheduler_that_is_made_between_two_calls_is_found() -> None:
     compare(program)
 
 
+def test_a_closed_cluster_leaves_the_class_of_schedulers_as_it_was() -> None:
+    gc.collect()  # which closes the clusters that other tests have left open
+    seed()
+    (own, step), members = regression(), set(vars(optim.lr_scheduler.LRScheduler))
+    with Cluster() as cluster:
+        list(cluster.train(step, of_lengths(2)))
+    assert set(vars(optim.lr_scheduler.LRScheduler)) == members - {"__setattr__"}
+
+    scheduler = optim.lr_scheduler.ExponentialLR(own.optimizer, 0.9)  # which nothing has noted
+    source = (x for x in of_lengths(2, 2, 2) if not scheduler.step())
+    with cluster:
+        assert [scheduler.last_epoch for _ in cluster.train(step, source)] == [1, 2, 3]
+
+
 def test_a_long_wait_for_dlnode_says_what_it_is(monkeypatch: Any) -> None:
     said = queue.SimpleQueue[str]()
     monkeypatch.setattr(_experience, "_LONG_SECONDS", 0)

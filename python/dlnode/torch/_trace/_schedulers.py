@@ -1,12 +1,14 @@
 """Finds the schedulers of an optimizer, which has no reference to them.
 
 Only a search of all objects shows those that exist already, and that takes long beside a large dataset. So it is done
-once for each optimizer. Later schedulers are noted when they set their attributes.
+once for each optimizer. While a cluster is open, later schedulers are noted when they set their attributes.
 """
 
+import contextlib
 import gc
 import itertools
 import weakref
+from collections.abc import Iterator
 from typing import Any
 
 import torch
@@ -15,15 +17,29 @@ from dlnode.torch._trace._reach import Scheduler, Snapshot
 
 _known = weakref.WeakValueDictionary[int, Any]()  # all schedulers, by their ids
 _searched = weakref.WeakValueDictionary[int, Any]()  # the optimizers for which that has been done, likewise
+_users: set[object] = set()  # of `noting_new_schedulers`
+
+
+@contextlib.contextmanager
+def noting_new_schedulers() -> Iterator[None]:
+    """Spare `schedulers_of` repeated searches within a block. The blocks of several clusters may overlap."""
+    _users.add(user := object())
+    Scheduler.__setattr__ = _set_and_note
+    try:
+        yield
+    finally:
+        _users.remove(user)
+        if not _users:
+            del Scheduler.__setattr__
+            _searched.clear()
 
 
 def schedulers_of(snapshot: Snapshot) -> list[Any]:
     """Return those of a step's optimizers. The source may step one that the step does not reach."""
     optimizers = {id(optimizer): optimizer for optimizer in snapshot.all(torch.optim.Optimizer)}
     if optimizers.keys() - _searched.keys():
-        Scheduler.__setattr__ = _set_and_note
         _search()
-        _searched.update(optimizers)
+        _searched.update(optimizers if _users else {})
     own = (scheduler for scheduler in _known.values() if id(vars(scheduler).get("optimizer")) in optimizers)
     return list({id(scheduler): scheduler for scheduler in (*snapshot.all(Scheduler), *own)}.values())
 
