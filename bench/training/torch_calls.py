@@ -1,13 +1,13 @@
 """Times what a call of dlnode.torch costs beyond its steps.
 
-    torch_calls.py [--rounds 8] [--reads] [--dir DIR] [NETWORK...]
+    torch_calls.py [--rounds 6] [--dir DIR] [NETWORK...]
 
-Each network trains with Adam on one node with one thread. A round is a call of `train` with two batches, and one of
-`evaluate` with two. With --reads, the script reads all weights between them, as it would to save them. The figures are
-the CPU time of Python and of its child processes, and the elapsed time. Those of later calls are medians. The first
-round after the first is left out, since its optimizer has a state for the first time.
+Each network trains with Adam on one node with one thread. A round is a call of `train` and one of `evaluate`. The first
+round has four batches in each, the later ones have two, and the second one is not counted. A last, longer round gives
+the cost of a step, which is subtracted from all calls. The figures are the CPU time of Python and of its child
+processes, and those of later calls are medians. It needs Linux.
 
-The network `wide` has a state of 100 MB: its weights, and the two moments of each. It needs Linux.
+The network `wide` has a state of 100 MB: its weights, and the two moments of each.
 """
 
 import argparse
@@ -24,13 +24,13 @@ import torch
 from dlnode.torch import Cluster
 from torch import nn
 
-BATCHES, CLASSES, WIDTH = 2, 10, 2040
+CLASSES, WIDTH = 10, 2040
+FIRST, LATER, LONG = 4, 2, 14  # the batches of a call
 
 
 class Cost(NamedTuple):
     python: float
     program: float
-    elapsed: float
 
 
 def wide() -> tuple[Any, Any]:
@@ -63,28 +63,30 @@ def ticks_of_descendants(parent: int) -> Iterator[int]:
 
 
 def seconds_of_children() -> float:
-    ended = os.times()
-    return ended.children_user + ended.children_system + sum(ticks_of_descendants(os.getpid())) / os.sysconf("SC_CLK_TCK")
+    times, ticks = os.times(), sum(ticks_of_descendants(os.getpid()))
+    return times.children_user + times.children_system + ticks / os.sysconf("SC_CLK_TCK")
 
 
-def cost_of(results: Iterable[Any], then: Callable[[], Any] = list) -> Cost:
-    program, python, began = seconds_of_children(), time.process_time(), time.perf_counter()
+def cost_of(results: Iterable[Any]) -> Cost:
+    program, python = seconds_of_children(), time.process_time()
     list(results)
-    then()
-    python, elapsed = time.process_time() - python, time.perf_counter() - began
-    return Cost(python, seconds_of_children() - program, elapsed)
+    return Cost(time.process_time() - python, seconds_of_children() - program)
 
 
-def described(costs: list[Cost]) -> str:
-    python, program, elapsed = map(statistics.median, zip(*costs))
-    total = statistics.median(cost.python + cost.program for cost in costs)
-    return f"{total:.2f} s of CPU ({python:.2f} s in Python, {program:.2f} s in the program), {elapsed:.2f} s elapsed"
+def described(costs: list[Cost]) -> Iterator[str]:
+    """Describe the calls of all rounds. Nearly all work of a step is the program's."""
+    first, _, *later, long = costs
+    usual = Cost(*map(statistics.median, zip(*later)))
+    step = (long.program - usual.program) / (LONG - LATER)
+    for name, cost, batches in ("the first call", first, FIRST), ("a later call", usual, LATER):
+        fixed = cost.python + cost.program - batches * step
+        yield f"{name}: {fixed:.2f} s, with {cost.python:.2f} s in Python, beyond {batches} steps of {step:.3f} s"
 
 
-def measure(name: str, rounds: int, reads: bool, directory: str | None) -> Iterator[str]:
+def measure(name: str, rounds: int, directory: str | None) -> Iterator[str]:
     torch.manual_seed(1)
     model, x = NETWORKS[name]()
-    optimizer, batches = torch.optim.Adam(model.parameters()), [(x, torch.randint(CLASSES, (len(x),)))] * BATCHES
+    optimizer, labels = torch.optim.Adam(model.parameters()), torch.randint(CLASSES, (len(x),))
 
     def step(batch: Any) -> Any:
         optimizer.zero_grad()
@@ -97,32 +99,26 @@ def measure(name: str, rounds: int, reads: bool, directory: str | None) -> Itera
     def count_correct(batch: Any) -> Any:
         return (model(batch[0]).argmax(1) == batch[1]).sum()
 
-    def read() -> Any:
-        return [weight.sum().item() for weight in model.parameters() if reads]
-
     trained, evaluated = [], []
     with Cluster(dir=directory, flags=["--threads=1", "--http=off"]) as cluster:
-        for _ in range(rounds):
+        for count in FIRST, *[LATER] * (1 + rounds), LONG:
             model.train()
-            trained.append(cost_of(cluster.train(step, batches), read))
+            trained.append(cost_of(cluster.train(step, [(x, labels)] * count)))
             model.eval()
-            evaluated.append(cost_of(cluster.evaluate(count_correct, batches)))
-    yield f"the first train: {described(trained[:1])}"
-    if rounds > 2:
-        yield f"a later train: {described(trained[2:])}"
-        yield f"a later evaluate: {described(evaluated[2:])}"
+            evaluated.append(cost_of(cluster.evaluate(count_correct, [(x, labels)] * count)))
+    yield from (f"train, {line}" for line in described(trained))
+    yield from (f"evaluate, {line}" for line in described(evaluated))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("networks", nargs="*", default=list(NETWORKS))
-    parser.add_argument("--rounds", type=int, default=8)
-    parser.add_argument("--reads", action="store_true")
+    parser.add_argument("--rounds", type=int, default=6, help="that count as later ones")
     parser.add_argument("--dir")
     given = parser.parse_args()
     torch.set_num_threads(1)
     for name in given.networks:
-        for line in measure(name, given.rounds, given.reads, given.dir):
+        for line in measure(name, given.rounds, given.dir):
             print(f"{name}, {line}", flush=True)
 
 
