@@ -131,17 +131,24 @@ func (cmd *jobProbeCommand) run(ctx context.Context, programPath, inputs, result
 	}
 	written := append(weights, others...)
 	for i, log := range logs {
-		x := checkpoint.Tensor{Name: "log/" + probe.Logs[i], Shape: log.Dims}
-		for _, value := range log.Float64s() {
-			x.Data = append(x.Data, float32(value))
-		}
-		written = append(written, x)
+		written = append(written, checkpoint.Tensor{Name: "log/" + probe.Logs[i], Shape: log.Dims, Data: float32sOf(log)})
 	}
 	if err := overwrite(results, func(w io.Writer) error { return writeTensors(w, written) }); err != nil {
 		return err
 	}
 	cmd.printPlan(file, probe.Main)
 	return nil
+}
+
+// float32sOf returns the elements of a log. It does not copy those of a gradient, which are as many as the weights.
+func float32sOf(log program.Tensor) (elements []float32) {
+	if log.Type == program.Float32 {
+		return program.Elements[float32](log)
+	}
+	for _, value := range log.Float64s() {
+		elements = append(elements, float32(value))
+	}
+	return elements
 }
 
 // readProbedBatch reads the tensors batch/0, batch/1 and so on. Each is a vector, and an empty one is left out.
