@@ -4,7 +4,7 @@ A *full* recording computes the step on the whole batch, so it can be compared w
 That verifies its structure: the same operations at the same lines. Two shortcuts count only if they give a verified
 structure, and a full recording decides in any other case, also after any error:
 
-  * a dry recording, for a costly step. If even one full recording would be too large, one on a few samples precedes it;
+  * a dry recording, for a costly step. If even one full recording would take long, one on a few samples precedes it;
   * stand-ins for the texts of the batch that keep changing.
 """
 
@@ -27,7 +27,8 @@ from dlnode.torch._trace._steps import Trace, Variable
 
 _PLAIN_CALLS = 2  # with which the traces of one program are compared, apart from audits
 _COSTLY_BYTES = 16 << 20  # of the variables and activations of a step, from which a dry recording is worth a try
-_MOST_BYTES = 4 << 30  # of all activations in a full recording that could take fewer samples; few are alive at once
+_MOST_BYTES = 64 << 20  # of all activations in a full recording that could take fewer samples
+_ALARMING_BYTES = 4 << 30  # from which the user learns that it has to take all; few of them are alive at once
 _DRY_ATTEMPTS = 3  # that may fail in a row
 _LEAST_SAMPLES = 2  # PyTorch treats an axis of length 1 in other ways
 
@@ -106,6 +107,8 @@ class Attempts:
         if few and (found := self._verify(few)) is not None:
             if made := self._shortcut(batch, Manner(is_dry=True, hidden=hidden), {**found, **outcomes}):
                 return made
+        with contextlib.suppress(GivenUp):
+            return self._make(batch, Manner(most_bytes=_ALARMING_BYTES), outcomes)
         self.experience.say_once("this step cannot be traced without its data, so Python computes a whole batch")
         return self._make(batch, Manner(), outcomes)
 
