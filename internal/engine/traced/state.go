@@ -63,6 +63,12 @@ func (v *variable) of(s State) []float32 {
 	return s.Others[v.off:][:v.len]
 }
 
+// The most elements in the vectors of a state.
+const (
+	mostWeights = math.MaxInt32 // as in a gradient
+	mostOthers  = 1 << 38       // so that no estimate of memory overflows
+)
+
 // placeVariables sets variables, Weights, Others and Frozen.
 func (p *Program) placeVariables(all []program.Variable) error {
 	isTaken := map[string]bool{}
@@ -82,13 +88,13 @@ func (p *Program) placeVariables(all []program.Variable) error {
 			p.Frozen = append(p.Frozen, FrozenTensor{name, shape, v.len, storageTypes[v.Storage]})
 			continue
 		}
-		list := &p.Others
+		list, most, what := &p.Others, mostOthers, "optimizers and metrics"
 		if v.isWeight() {
-			list = &p.Weights
+			list, most, what = &p.Weights, mostWeights, "weights that are not frozen"
 		}
 		v.off = lenOf(*list)
-		if v.len > math.MaxInt32-v.off {
-			return fmt.Errorf("the variables have more than %d elements", math.MaxInt32)
+		if v.len > most-v.off {
+			return fmt.Errorf("the %s have more than %d elements", what, most)
 		}
 		if v.len > 0 {
 			*list = append(*list, Stored{name, shape, v.off, v.len})
