@@ -201,8 +201,21 @@ func (p *matrixProduct) compute(w *Workspace, s *kernel.Scratch, lo, hi int) {
 	}
 }
 
-// patch computes rows i0 to i1 and columns j0 to j1 of one matrix. It cuts long sums, in order to notice a stop.
+// patch computes rows i0 to i1 and columns j0 to j1 of one matrix.
 func (p *matrixProduct) patch(w *Workspace, s *kernel.Scratch, matrix, i0, i1, j0, j1 int) {
+	lo, hi := p.distinctRows(w, matrix, i0, i1)
+	p.multiply(w, s, matrix, lo, hi, j0, j1)
+	c := w.floats(p.c.of)[p.c.Position(matrix):]
+	for i := i0; i < lo; i++ {
+		copy(c[i*p.c.stride:][j0:j1], c[lo*p.c.stride:][j0:j1])
+	}
+	for i := hi; i < i1; i++ {
+		copy(c[i*p.c.stride:][j0:j1], c[(hi-1)*p.c.stride:][j0:j1])
+	}
+}
+
+// multiply is patch without regard to repeated rows. It cuts long sums, in order to notice a stop.
+func (p *matrixProduct) multiply(w *Workspace, s *kernel.Scratch, matrix, i0, i1, j0, j1 int) {
 	m, n := i1-i0, j1-j0
 	c := w.floats(p.c.of)[p.c.Position(matrix)+i0*p.c.stride+j0:]
 	some := int(max(2*checkCost/kernel.ProductCost(m, n, 1), 1))

@@ -2,6 +2,7 @@ package fast
 
 import (
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/dlnode/dlnode/internal/compute/program"
@@ -32,6 +33,40 @@ func TestProductsReadTransposedFactorsInPlace(t *testing.T) {
 				t.Errorf("the plan copies %d bytes", bytes)
 			}
 		})
+	}
+}
+
+func TestProductsComputeRepeatedRowsOnce(t *testing.T) {
+	t.Parallel()
+	const m, k, first, end = 110, 20, 7, 60
+	for _, n := range []int{64, 200} { // whose strips are of rows, and of columns
+		f := build(t, func(b *program.Builder) []program.Value {
+			return list(matmul(b, floats(b, m, k), floats(b, k, n)))
+		})
+		inputs := noise(f)
+		a, b := program.Elements[float32](inputs[0]), program.Elements[float32](inputs[1])
+		for i := range (first + 1) * k {
+			a[i] *= 0 // which keeps the sign
+		}
+		for i := end; i < m; i++ {
+			copy(a[i*k:][:k], a[(end-1)*k:])
+		}
+		a[end*k-1]++ // so that only its last element tells this row from the next
+		b[3] = float32(math.Inf(1))
+
+		plan := compileReporting(f)
+		if diff := differenceOfPlan(plan, f, inputs, nil, make(backwardTeam, 3)); diff != "" {
+			t.Error(diff)
+		}
+		w := NewWorkspace(plan)
+		w.Final = func(int) {
+			if lo, hi := tasksOfType[*matrixProduct](plan.steps)[0].distinctRows(w, 0, 0, m); lo != first || hi != end+1 {
+				t.Errorf("the product computes rows %d to %d, want %d to %d", lo, hi, first, end+1)
+			}
+		}
+		if err := w.Run(plan, inputs, spoiledTensors(plan.outputs), nil, nil); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
