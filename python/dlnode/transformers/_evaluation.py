@@ -31,6 +31,7 @@ class Evaluation:
         self._is_local = False
         self._padding = padding = Padding(trainer, self._predict)
         self._pads = is_loss_only or padding.is_reversible and not (self._preprocess and padding.has_token_labels)
+        self._pad = padding.for_loss if is_loss_only else padding
         self._ahead = Ahead(self._call, self._items(loader), _steps.view_of(trainer))
         self._given, self._loader = loader, _Loader(loader, self._inputs())
 
@@ -50,7 +51,7 @@ class Evaluation:
     def _items(self, loader: Iterable[Any]) -> Iterator[Item[_Note]]:
         counters = _steps.counters_of(self._trainer.state)
         for inputs in loader:
-            batch = counters, self._padding(inputs) if self._pads else inputs
+            batch = counters, self._pad(inputs) if self._pads else inputs
             yield Item(batch, _Note(inputs, _private.view_of_progress(self._trainer.accelerator)))
 
     def _call(self, batches: Iterable[Any]) -> Any:

@@ -17,7 +17,8 @@ from dlnode.transformers import _private
 ENCODERS = "albert bert camembert distilbert electra modernbert roberta xlm-roberta".split()
 DECODERS = "gemma gemma2 gemma3_text gpt2 gpt_neox granite llama mistral olmo2 phi phi3 qwen2 qwen3 smollm3".split()
 TRANSLATORS = "bart mt5 t5".split()
-OF_TOKENS = "ForCausalLM", "LMHeadModel", "ForMaskedLM", "ForTokenClassification"  # heads with a label for each token
+OF_NEXT_TOKENS = "ForCausalLM", "LMHeadModel"
+OF_TOKENS = *OF_NEXT_TOKENS, "ForMaskedLM", "ForTokenClassification"  # heads with a label for each token
 OF_TEXTS = "ForSequenceClassification"
 OF_TRANSLATORS = "ForConditionalGeneration"
 
@@ -40,6 +41,7 @@ class Padding:
         model = _plain_model(trainer) if _has_known_loss(trainer, step) else None
         self._fillers = _fillers_for(model) if model else {}
         self._config: Any = model and model.config
+        self._is_causal = type(model).__name__.endswith(OF_NEXT_TOKENS) and self._config.model_type in DECODERS
 
     @property
     def has_token_labels(self) -> bool:
@@ -60,6 +62,25 @@ class Padding:
             length = inputs[name].shape[1]
             wanted = min(padded_length(length), max(length, most or padded_length(length)))
             padded[name] = torch.nn.functional.pad(inputs[name], (0, wanted - length), value=self._fillers[name])
+        return padded
+
+    def for_loss(self, inputs: Any) -> Any:
+        """Like a call, for a step whose logits nobody gets.
+
+        In a causal model, all padding after a text gets the same token and the same position. It then has the same
+        activations in each layer, which the nodes compute only once.
+        """
+        padded = self(inputs)
+        if padded is inputs or not self._is_causal or "labels" not in padded:
+            return padded
+        if len({padded[name].shape for name in ("input_ids", "attention_mask", "labels")}) > 1:
+            return padded
+        matters = padded["attention_mask"] != 0
+        matters[:, :-1] |= padded["labels"][:, 1:] != _IGNORED_LABEL
+        positions = torch.arange(matters.shape[1], device=matters.device)
+        ends = (matters * (positions + 1)).amax(1, keepdim=True)
+        padded["position_ids"] = positions.minimum(ends)
+        padded["input_ids"] = padded["input_ids"].gather(1, padded["position_ids"])
         return padded
 
     def cut(self, outputs: Any, inputs: Any) -> Any:

@@ -68,7 +68,7 @@ class Epoch:
             pauses = done >= state.max_steps or any(done % interval == 0 for interval in self._pauses)
             for number, inputs in enumerate(batches, 1):
                 is_last = number == len(batches)
-                batch = counters, self._padding(inputs), count, len(batches), is_last
+                batch = counters, self._padding.for_loss(inputs), count, len(batches), is_last
                 yield Item(batch, _Microbatch(update, is_last), ends_call=is_last and pauses)
             counters = _steps.Counters(done, epoch + (start + len(batches)) / end)
 

@@ -64,10 +64,23 @@ def test_each_listed_model_ignores_the_padding(tmp_path: Path, name: str) -> Non
         assert padded["input_ids"].shape == (3, 16)
         got, wanted = model(**padded), model(**inputs)
         assert_same(got.loss, wanted.loss)
+        assert_same(model(**padding.for_loss(inputs)).loss, wanted.loss)
         if padding.is_reversible:
             assert_same(padding.cut(got.logits, inputs), wanted.logits)
         compared += 1
     assert compared
+
+
+def test_the_padding_after_a_text_has_equal_activations_unless_a_label_needs_it(tmp_path: Path) -> None:
+    """The texts are padded on the right, on the left, and on the right with labels that count."""
+    seed()
+    model, tokens = llama(), torch.tensor([[5, 6, 7, 3, 3, 3], [3, 3, 5, 6, 7, 8], [5, 6, 3, 3, 3, 3]])
+    labels = torch.where(tokens == 3, torch.tensor([[-100], [-100], [3]]), tokens)
+    inputs = {"input_ids": tokens, "attention_mask": (tokens != 3).long(), "labels": labels}
+    got = model(**padding_of(model, tmp_path).for_loss(inputs))
+    assert_same(got.loss, model(**inputs).loss)
+    for logits, end in zip(got.logits, (3, 6, 5)):
+        assert_same(logits[end:], logits[end].expand(16 - end, -1))
 
 
 def test_what_may_notice_the_padding_gets_none(tmp_path: Path) -> None:
