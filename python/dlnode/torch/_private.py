@@ -186,10 +186,9 @@ def _stated_causality(_: Any, mask: Any, is_causal: bool | None = None, size: in
     return is_causal is True
 
 
-def mark_as_stepped(optimizers: list[Any]) -> None:
+def mark_as_stepped(optimizer: Any) -> None:
     """A scheduler warns if it steps before its optimizer has."""
-    for optimizer in optimizers:
-        setattr(optimizer, HAS_STEPPED, True)
+    setattr(optimizer, HAS_STEPPED, True)
 
 
 def disabled(thing: Any) -> contextlib.AbstractContextManager[None]:

@@ -76,6 +76,15 @@ def test_a_later_call_traces_one_of_its_known_shapes(recordings: Any) -> None:
     assert traced[-2:] == [[4, 6], [6]]
 
 
+def test_the_shapes_between_two_equal_traces_are_not_traced_again(recordings: Any) -> None:
+    def program(cluster: Any) -> Any:
+        own, step = regression()
+        return list(cluster.train(step, of_lengths(2, 3, 4, 5, 3, 5, 4, 2, 2))), own.state
+
+    compare(program)
+    assert [shape[1] for _, shape in recordings] == [2, 3, 4, 5, 3, 2]
+
+
 @pytest.mark.parametrize("place", ["unreachable", "long list", "dataset"])
 def test_a_change_between_two_calls_ends_the_use_of_their_traces(place: str, monkeypatch: Any) -> None:
     monkeypatch.setattr(sys, "dlnode_factor", 1.0, raising=False)

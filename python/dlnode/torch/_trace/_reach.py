@@ -7,6 +7,7 @@ user's code.
 import collections
 import contextlib
 import ctypes
+import enum
 import io
 import logging
 import operator
@@ -262,7 +263,7 @@ class Snapshot:
                 for holder in self._holders.get(owner, ()):
                     places = [p for p in holder.places if names is None or not p.name or p.name in names]
                     places = [place for place in places if place.path not in self.free] if self.free else places
-                    holders.append(holder._replace(places=places))
+                    holders.append(holder if len(places) == len(holder.places) else holder._replace(places=places))
                     pending += (id(place.value) for place in places)
         return holders
 
@@ -334,6 +335,8 @@ class Snapshot:
                 self._hold(thing, base.__name__, Attributes(base), members)
         elif isinstance(thing, (torch.utils.data.Dataset, torch.utils.data.DataLoader)):
             self._enter_dataset(path, thing)
+        elif isinstance(thing, enum.Enum) and is_of_library(type(thing)):
+            return  # a constant, whose value is no number that changes when a place gets another member
         elif not isinstance(thing, _CLOSED) and not is_own_class(type(thing)):
             self._enter_object(path, thing)
 
@@ -424,9 +427,11 @@ class Snapshot:
         self._holders[id(owner)].append(Holder("", pair, [Place("", pair, 0, other, None)], False, False, 0))
 
     def _enter_wrapper(self, path: str, wrapper: Any) -> None:
+        """All empty tuples are one object, whose path would depend on unrelated wrappers."""
         for name, part in wrapped_by(wrapper).items():
-            self._link(wrapper, part)
-            self._pending.append(("self" if name == "__self__" and path == "step" else path, part))
+            if name != "args" or part:
+                self._link(wrapper, part)
+                self._pending.append(("self" if name == "__self__" and path == "step" else path, part))
 
     def _enter_class(self, thing: Any) -> None:
         if not is_of_library(type(thing)):

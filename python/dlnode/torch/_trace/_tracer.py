@@ -10,6 +10,7 @@ Python computes the next values of such numbers, and of counters in tensors, by 
 
 import collections
 import contextlib
+import itertools
 import time
 import weakref
 from collections.abc import Callable, Collection, Iterator
@@ -109,6 +110,7 @@ class Tracer:
         self._widenings: list[Moment] = []  # before each trace that has read places which no earlier one has
         self._wanted: Outcomes = {}  # for the batch that is being taken
         self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by form
+        self._untrusted: list[tuple[Any, Trace]] = []  # with their forms; they lack nothing else to be cached
         self._witnesses: list[tuple[Trace, _kept.Family, list[Any]]] = []  # with its form, and those adopted since
         self._recorded_texts: set[tuple[Any, ...]] = set()  # each with the form of its batch
         self._placeholders: dict[Variable, Any] = {}
@@ -180,6 +182,7 @@ class Tracer:
 
     def _forget_traces(self) -> None:
         self._cached = collections.defaultdict(list, {form: [] for form in self._cached})
+        self._untrusted.clear()
         self._witnesses.clear()
 
     def changes(self, watch: Watch) -> tuple[Snapshot, list[str], list[str]]:
@@ -334,9 +337,8 @@ class Tracer:
 
     def _step_scheduler(self, trace: Trace, phase: Phase, arguments: tuple[Any, ...]) -> None:
         """A scheduler may change more than the lifted numbers. The rest of the trace then holds only if it is new."""
-        _private.mark_as_stepped(trace.optimizers)
         if trace.optimizers and hasattr(phase.scheduler, "optimizer"):  # which may be a wrapper, as that of accelerate
-            _private.mark_as_stepped([phase.scheduler.optimizer])
+            _private.mark_as_stepped(phase.scheduler.optimizer)
         phase.scheduler.step(*arguments)
         if not self.watch.is_current():
             _, changed, _ = self.changes(self.watch)
@@ -359,7 +361,7 @@ class Tracer:
         self._recorded_texts.add(texts)
         require(self._misses <= _MOST_MISSES, self._cause)
         watched = len(self.watch.places)
-        with self.unguarded():
+        with self.unguarded(), without_collections():
             with self.calling(batch, self.snapshot, self.counters):
                 recording, trace = self._new_trace(batch)
             self.snapshot = recording.before
@@ -449,6 +451,7 @@ class Tracer:
         changed = self.watch_of(trace.before).changes(self.watch_of(trace.after))
         if trace.digest in experience.digests:
             experience.trusted.add(trace.structure)
+            self._cache_since_equal(trace)
         experience.digests.add(trace.digest)
         if self._latest and self._latest[0] == form and self._latest[1].digest == trace.digest and not changed:
             experience.steady.add(trace.digest)
@@ -466,9 +469,12 @@ class Tracer:
         elif trace.structure not in experience.trusted:
             remedy = "Let the batch bring what changes"
             self._cause = f"{recording.line_of('')}: the step does something else in each call. {remedy}"
+        may_serve = not recording.obstacle and not self._unforeseen
         if lifted != self.subject.lifted:
             cached = []
-        elif trace.structure in experience.trusted and not recording.obstacle and not self._unforeseen:
+        elif may_serve and trace.structure not in experience.trusted:
+            self._untrusted = [*self._untrusted[-_MOST_TRACES:], (form, trace)]
+        elif may_serve:
             cached.append((trace, trace.before))
             origin = self.origins[trace]
             families = (family for family in experience.families if family.has_witness(form, trace, origin, lifted))
@@ -477,6 +483,14 @@ class Tracer:
         self._cached[form] = cached[-_MOST_TRACES:]
         if len(self._cached) > _MOST_TRACES:
             del self._cached[next(iter(self._cached))]
+
+    def _cache_since_equal(self, trace: Trace) -> None:
+        """Two equal traces show that no hidden state has changed between them, so those for other forms hold too."""
+        alike = [pair for pair in self._untrusted if pair[1].structure == trace.structure]
+        self._untrusted = [pair for pair in self._untrusted if pair[1].structure != trace.structure]
+        for form, earlier in itertools.dropwhile(lambda pair: pair[1].digest != trace.digest, alike):
+            if earlier.digest != trace.digest:
+                self._cached[form].append((earlier, earlier.before))
 
 
 def _fit(values: list[Value], numbers: list[Any]) -> bool:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import torch
 
+from dlnode._patching import without_collections
 from dlnode.torch import _private
 from dlnode.torch._trace._reach import (
     ABSENT,
@@ -41,6 +42,7 @@ class Watch:
     Two parts with equal `signature` give the step the same trace, since their tensors differ at most in their values.
     """
 
+    @without_collections()
     def __init__(self, snapshot: Snapshot, names: frozenset[str] | None, lifted: frozenset[str]) -> None:
         self.snapshot, self.names, self.lifted, self.free_count = snapshot, names, lifted, len(snapshot.free)
         self._holders = holders = snapshot.reached(names)
