@@ -193,6 +193,25 @@ def test_python_computes_only_a_few_samples_of_a_large_step(recordings: Any, mon
     assert {shape[0] for is_dry, shape in recordings if not is_dry} == {4}
 
 
+@pytest.mark.usefixtures("costly")
+@pytest.mark.parametrize(
+    ("samples", "is_table", "computed"), [(1, False, (1, 13)), (8, False, (2, 13)), (8, True, (2, 90))]
+)
+def test_python_computes_only_a_few_tokens_of_long_texts(
+    samples: int, is_table: bool, computed: Any, recordings: Any, monkeypatch: Any
+) -> None:
+    """The integers of a table look like texts, but its step needs all columns."""
+    monkeypatch.setattr(_attempts, "_MOST_BYTES", 100)
+
+    def program(cluster: Any) -> Any:
+        (own, step), table = regression(), torch.randn(9, 6)
+        offsets = torch.arange(90) % 2 if is_table else 0
+        return list(cluster.train(lambda ids: step(table[ids + offsets]), torch.randint(8, (2, samples, 90)))), own.state
+
+    compare(program)
+    assert {shape for is_dry, shape in recordings if not is_dry} == {computed}
+
+
 @pytest.mark.parametrize("use", ["none", "compared", "returned", "identical"])
 def test_a_text_selects_a_trace_only_if_the_step_reads_it(use: str, recordings: Any) -> None:
     names = [f"{index}.png" for index in range(4)]

@@ -31,6 +31,7 @@ _MOST_BYTES = 64 << 20  # of all activations in a full recording that could take
 _ALARMING_BYTES = 4 << 30  # from which the user learns that it has to take all; few of them are alive at once
 _DRY_ATTEMPTS = 3  # that may fail in a row
 _LEAST_SAMPLES = 2  # PyTorch treats an axis of length 1 in other ways
+_FEW_TOKENS = 13  # which equals hardly any size of a model
 
 _TRACING = "tracing the step in Python, once for each branch and each new shape of a batch"
 _CHECKING = "comparing the traced step with PyTorch's own, which computes it on this machine"
@@ -38,10 +39,12 @@ _CHECKING = "comparing the traced step with PyTorch's own, which computes it on 
 Made = tuple[Recording, Trace]
 
 
-def few_samples_of(batch: Batch) -> Batch | None:
+def smaller_than(batch: Batch) -> list[Batch]:
+    """Return the batches on which a large step may be checked, the smallest first."""
     samples = batch.samples(list(range(len(batch.leaves))))
     few = max(_LEAST_SAMPLES, min(FEW_SAMPLES, samples // FEW_SAMPLES))
-    return batch.first(few, samples) if few < samples else None
+    first = batch.first(few, samples) if few < samples else None
+    return [smaller for smaller in ((first or batch).shortened(_FEW_TOKENS), first) if smaller]
 
 
 class Attempts:
@@ -96,15 +99,15 @@ class Attempts:
 
     def _computed(self, batch: Batch, hidden: frozenset[int]) -> Made:
         outcomes, _ = self._arguments
-        few = few_samples_of(batch)
-        if not (few and self._is_large):
-            manner = Manner(most_bytes=_MOST_BYTES if few else None)
+        smaller = smaller_than(batch)
+        if not (smaller and self._is_large):
+            manner = Manner(most_bytes=_MOST_BYTES if smaller else None)
             if hidden and (made := self._shortcut(batch, manner._replace(hidden=hidden), outcomes)):
                 return made
             with contextlib.suppress(GivenUp):
                 return self._make(batch, manner, outcomes)
             self._is_large = True
-        if few and (found := self._verify(few)) is not None:
+        for found in (found for found in map(self._verify, smaller) if found is not None):
             if made := self._shortcut(batch, Manner(is_dry=True, hidden=hidden), {**found, **outcomes}):
                 return made
         with contextlib.suppress(GivenUp):

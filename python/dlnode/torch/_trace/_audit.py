@@ -9,7 +9,7 @@ from dlnode._graph._functions import Op
 from dlnode._graph._prune import all_ops
 from dlnode._refusals import TranslationError
 from dlnode.torch._trace import _plain
-from dlnode.torch._trace._attempts import few_samples_of
+from dlnode.torch._trace._attempts import smaller_than
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import line_of
 from dlnode.torch._trace._dry import GivenUp
@@ -51,15 +51,19 @@ def audit(tracer: Tracer, batches: Iterable[Taken], calls_plainly: bool) -> None
 
 def _holds_cheaply(taken: Taken, origin: Origin, digest: str, calls_plainly: bool) -> bool:
     """Report whether a trace passes without the whole batch being computed. If not, a full recording decides."""
-    few = few_samples_of(taken.batch) if calls_plainly and origin.is_large else None
-    if calls_plainly and not few:
-        return False
+    if calls_plainly:
+        smaller = smaller_than(taken.batch) if origin.is_large else []
+        if not any(_try_retrace(batch, origin, calls_plainly=True) for batch in smaller):
+            return False
+    trace = _try_retrace(taken.batch, origin, Manner(is_dry=True))
+    return trace is not None and trace.digest == digest
+
+
+def _try_retrace(batch: Batch, origin: Origin, manner: Manner = FULL, calls_plainly: bool = False) -> Trace | None:
     try:
-        if few:
-            _retrace(few, origin, calls_plainly=True)
-        return _retrace(taken.batch, origin, Manner(is_dry=True)).digest == digest
-    except (GivenUp, Exception):
-        return False
+        return _retrace(batch, origin, manner, calls_plainly)
+    except (GivenUp, Exception):  # a full recording of the whole batch raises any true error
+        return None
 
 
 def _retrace(batch: Batch, origin: Origin, manner: Manner = FULL, calls_plainly: bool = False) -> Trace:
@@ -77,9 +81,8 @@ def _with_free(tracer: Tracer, taken: Taken, free: Collection[str]) -> Trace:
     origin = tracer.origins[taken.trace]
     origin = origin._replace(subject=dataclasses.replace(origin.subject, free=origin.subject.free.union(free)))
     with _calling(tracer, taken):
-        if origin.is_costly:
-            with contextlib.suppress(GivenUp, Exception):  # a full recording raises any true error
-                return _retrace(taken.batch, origin, Manner(is_dry=True))
+        if origin.is_costly and (trace := _try_retrace(taken.batch, origin, Manner(is_dry=True))):
+            return trace
         tracer.attempts.has_garbage = True
         return _retrace(taken.batch, origin)
 

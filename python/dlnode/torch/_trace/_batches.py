@@ -4,7 +4,7 @@ import collections
 import copy
 import weakref
 import zlib
-from collections.abc import Mapping, MutableMapping
+from collections.abc import Callable, Mapping, MutableMapping
 from typing import Any, NoReturn
 
 import numpy as np
@@ -113,10 +113,32 @@ class Batch:
             axis = self.axis if leaf.ndim > self.axis else 0
             if not leaf.ndim or leaf.shape[axis] != samples:
                 return leaf
-            part = leaf[(slice(None),) * axis + (slice(count),)]
+            return leaf[(slice(None),) * axis + (slice(count),)]
+
+        return self._with(cut)
+
+    def shortened(self, tokens: int) -> Batch | None:
+        """Return a batch whose texts have only so many tokens, or None if it has none that is twice as long.
+
+        Any matrix of integers counts as texts. The tokens are spread evenly, so that some have labels.
+        """
+        axis = 0 if self.axis else 1
+        matrices = (x.shape for x in self.tensors if x.ndim == 2 and not x.is_floating_point())
+        shapes = {shape for shape in matrices if shape[axis] >= 2 * tokens}
+
+        def cut(leaf: Any) -> Any:
+            if leaf.shape[:2] not in shapes:
+                return leaf
+            return leaf[(slice(None),) * axis + ([i * leaf.shape[axis] // tokens for i in range(tokens)],)]
+
+        return self._with(cut) if shapes else None
+
+    def _with(self, cut: Callable[[Any], Any]) -> Batch:
+        def part_of(leaf: Any) -> Any:
+            part = cut(leaf)
             return part if isinstance(part, np.ndarray) else part.detach().requires_grad_(leaf.requires_grad)
 
-        parts = {id(leaf): cut(leaf) for leaf in self.leaves}
+        parts = {id(leaf): part_of(leaf) for leaf in self.leaves}
         batch = Batch(map_leaves(lambda leaf: parts.get(id(leaf), leaf), self.nest), self.axis)
         batch.cards, batch.has_halves, batch.trainable = self.cards, self.has_halves, self.trainable
         return batch
