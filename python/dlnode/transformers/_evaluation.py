@@ -56,7 +56,8 @@ class Evaluation:
 
     def _call(self, batches: Iterable[Any]) -> Any:
         assert self._compute, "the loop has asked for a result"
-        return self._trainer.cluster.evaluate(_steps.step_of(self._trainer, self._compute), batches)
+        step = _steps.step_of(self._trainer, self._compute, lambda outputs: {"loss": outputs[0]})
+        return self._trainer.cluster.evaluate(step, batches)
 
     def _become_local(self, obstacle: str) -> None:
         self._is_local = True

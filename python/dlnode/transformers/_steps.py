@@ -91,8 +91,13 @@ def view_of(trainer: Any) -> View:
     return view
 
 
-def step_of(trainer: Any, compute: Callable[..., Any]) -> Callable[[tuple[Any, ...]], Report]:
-    """Return a step whose batch has the counters, and then the arguments of a function."""
+def step_of(
+    trainer: Any, compute: Callable[..., Any], shown: Callable[[Any], dict[str, Any]]
+) -> Callable[[tuple[Any, ...]], Report]:
+    """Return a step whose batch has the counters, and then the arguments of a function.
+
+    `shown` takes the result of that function, and names what the live page shows of it.
+    """
     steady_fields = {name: getattr(trainer.state, name) for name in _STEADY_FIELDS}
 
     def step(batch: tuple[Any, ...]) -> Report:
@@ -108,6 +113,7 @@ def step_of(trainer: Any, compute: Callable[..., Any]) -> Callable[[tuple[Any, .
             returned = compute(*arguments)
             return Report(returned, reported, _private.collected_metrics(trainer))
 
+    vars(step)["shown_results"] = lambda report: shown(report.returned)
     return step
 
 

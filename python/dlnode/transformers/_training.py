@@ -39,7 +39,7 @@ class Epoch:
         self._batches: Iterator[Any] = iter(())  # the loop's iterator, once it has asked for an update
         self._updating = contextlib.ExitStack()  # has the stand-ins of an update until `on_step_end`
         self._pauses = _pauses(trainer, cluster, tell)
-        call = functools.partial(cluster.train, _steps.step_of(trainer, _microbatch_of(trainer, model)))
+        call = functools.partial(cluster.train, _steps.step_of(trainer, _microbatch_of(trainer, model), _shown))
         data = functools.partial(_state_of_data, loader, trainer.state)
         self._ahead = Ahead(call, self._items(), _steps.view_of(trainer), data)
 
@@ -85,7 +85,7 @@ class Epoch:
         if not self._model.training:  # otherwise the first step after an evaluation would need a trace of its own
             self._model.train()
         rate = _private.learning_rate(trainer)
-        loss, norm = self._ahead.result().deliver(trainer)
+        loss, norm, _ = self._ahead.result().deliver(trainer)
         if item.note.is_last:
             self._updating.enter_context(_private.knowing(trainer, norm, rate))
             self._updating.enter_context(assigned(trainer, optimizer=_IDLE, lr_scheduler=_IDLE))
@@ -110,21 +110,27 @@ def _state_of_data(loader: Any, state: Any) -> Parts:
 def _microbatch_of(trainer: Any, model: Any) -> Callable[..., Any]:
     training_step = trainer.training_step
 
-    def compute(inputs: Any, count: Any, microbatches: int, is_last: bool) -> tuple[Any, Any]:
+    def compute(inputs: Any, count: Any, microbatches: int, is_last: bool) -> tuple[Any, Any, int]:
         with assigned(trainer, current_gradient_accumulation_steps=microbatches):
             with assigned(trainer.accelerator.gradient_state, sync_gradients=is_last):
                 loss = training_step(model, inputs, count)
         if not is_last:
-            return loss, None
+            return loss, None, microbatches
         norm = _private.clip_gradients(trainer, model)
         trainer.optimizer.step()
         is_due = not trainer.accelerator.optimizer_step_was_skipped
         if is_due and not _private.is_scheduled_by_metric(trainer.lr_scheduler):
             trainer.lr_scheduler.step()
         model.zero_grad()
-        return loss, norm
+        return loss, norm, microbatches
 
     return compute
+
+
+def _shown(returned: tuple[Any, Any, int]) -> dict[str, Any]:
+    """The losses of an update's microbatches add up to the one that Trainer logs."""
+    loss, norm, microbatches = returned
+    return {"loss": loss * microbatches, "grad_norm": norm}
 
 
 def _pauses(trainer: Any, cluster: Cluster, tell: Callable[[str], None]) -> list[int]:

@@ -87,3 +87,26 @@ def test_trained_weights_keep_their_type(dtype: torch.dtype, tmp_path: Path) -> 
     wanted = wide.to(dtype).state_dict()
     torch.testing.assert_close(model.state_dict(), wanted, rtol=2 * torch.finfo(dtype).eps, atol=1e-4)
     assert {state["momentum_buffer"].dtype for state in optimizer.state.values()} == {dtype}
+
+
+def test_adamw_on_bfloat16_follows_pytorch() -> None:
+    """The gradient is exact in bfloat16. PyTorch also rounds within the update, so a few last bits may differ."""
+
+    def program(cluster: Any) -> Any:
+        seed()
+        weight = nn.Parameter(torch.randn(4, 50).bfloat16() / 8)
+        optimizer, first = torch.optim.AdamW([weight], 0.05, weight_decay=0.5), weight.detach().clone()
+
+        def step(x: torch.Tensor) -> None:
+            optimizer.zero_grad()
+            (weight * x).sum().backward()
+            optimizer.step()
+
+        list(cluster.train(step, torch.randn(6, 4, 50).bfloat16().float()))
+        return {"change": weight.detach() - first, **optimizer.state[weight]}
+
+    with Cluster() as cluster:
+        got = program(cluster)
+    for name, wanted in program(Eager()).items():
+        assert got[name].dtype == wanted.dtype == (torch.float32 if name == "step" else torch.bfloat16)
+        assert (got[name] - wanted).float().norm() <= torch.finfo(torch.bfloat16).eps * wanted.float().norm(), name

@@ -14,7 +14,8 @@ import transformers
 from dlnode.transformers import Cluster, TranslationError, _private, _support
 from loops import assert_same, batches, copied, seed
 from loops import compare as compare_loops
-from trainers import assert_same_logs, compare, logs_of, points, regression
+from pages import viewed
+from trainers import assert_same_logs, compare, logs_of, lora_on_llama, points, regression
 
 pytestmark = [
     pytest.mark.filterwarnings("error::dlnode.transformers.DifferenceWarning"),
@@ -282,6 +283,36 @@ def test_a_callback_cannot_change_unseen_what_is_used_ahead(tmp_path: Path, read
     options = {"compute_loss_func": loss_of} if reader == "step" else {"data_collator": collate}
     with pytest.raises(TranslationError, match=r"difficulty\.level"):
         regression(dlnode.transformers.Trainer, tmp_path, callbacks=[difficulty], **options).train()
+
+
+# The cluster
+
+
+def test_the_live_page_has_the_results_that_trainer_logs(tmp_path: Path) -> None:
+    seed()
+    settings = {"gradient_accumulation_steps": 2, "eval_strategy": "epoch", "per_device_eval_batch_size": 3}
+    with Cluster(dir=tmp_path / "runs", flags=["--http=off"]) as cluster:
+        trainer = trained(regression(dlnode.transformers.Trainer, tmp_path, settings, cluster=cluster))
+    *logs, evaluation, _ = logs_of(trainer)
+    run = viewed(tmp_path / "runs")
+    assert run["scalars"] == ["loss", "grad_norm"]
+    assert np.reshape(run["steps"]["loss"], (-1, 2)).mean(1) == pytest.approx([each["loss"] for each in logs])
+    assert run["epochs"][-1]["values"]["val_loss"] == pytest.approx(evaluation["eval_loss"])
+
+
+@pytest.mark.long
+def test_an_emulated_card_gives_the_bits_of_the_cpu(tmp_path: Path, monkeypatch: Any, capsys: Any) -> None:
+    def train(device: str) -> tuple[str, list[dict[str, Any]]]:
+        seed()
+        with Cluster(device=device) as cluster:
+            trainer = lora_on_llama(dlnode.transformers.Trainer, tmp_path / device, 0.1, cluster=cluster)
+        said = capsys.readouterr().err
+        assert ("cuda:0" in said) == (device == "cuda")
+        assert "evaluates on this machine" not in said
+        return cluster.model_sha256, logs_of(trainer)
+
+    monkeypatch.setenv("DLNODE_EMULATED_GPUS", "ok")
+    assert train("cuda") == train("cpu")
 
 
 # accelerate
