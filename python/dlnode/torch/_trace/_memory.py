@@ -11,7 +11,7 @@ from dlnode.torch import _private
 from dlnode.torch._trace._reach import Snapshot
 
 _LARGE_TENSOR = 1 << 16  # elements
-_LARGE_STATE = 1 << 27  # bytes
+_LARGE_STATE = 1 << 29  # bytes
 
 _GLIBC = ctypes.CDLL(None) if platform.libc_ver()[0] == "glibc" else None
 
