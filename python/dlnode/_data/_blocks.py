@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import functools
 import io
 import os
 import shutil
@@ -30,6 +31,7 @@ _SAVE_BATCHES = 2000
 _MOST_SAVES = 3
 
 _RELEASE_SECONDS = 0.1  # between two looks at the checkpoints
+_HASHED_PROGRAMS = 16  # whose hashes are kept, since most batches bring the program of an earlier one
 
 
 @dataclass(frozen=True)
@@ -103,14 +105,17 @@ class Writer:
         self.file: io.BufferedWriter | None = None  # of the block that is being written
         self.first = 0  # its first batch
         self.programs: set[bytes] = set()  # the hash of each program that this process has written
+        self._hash_of_program = functools.lru_cache(_HASHED_PROGRAMS)(lambda program: hash_of([program]))
+        self._partial = self.directory / "next.partial"
         self.sealed_at = self.released_at = 0.0
         self.first_kept = 0  # the feed had all batches from this one on when it was opened
         self.image_bytes = self.bytes = 0  # that this process has written: of float32 with several axes, and in all
         self._keep_blocks()
         _writers.add(self)
 
-    def _path(self, first: int) -> Path:
-        return self.directory / f"{first:012d}.block"
+    def _path(self, first: int) -> str:
+        """A Path would take as long to make as the block does."""
+        return f"{self.directory}{os.sep}{first:012d}.block"
 
     def _program_path(self, name: bytes) -> Path:
         return self.directory / f"{name.hex()}.program"
@@ -172,14 +177,15 @@ class Writer:
             end = self.saves.popleft()
             while self.blocks and self.blocks[0] < end:
                 with contextlib.suppress(FileNotFoundError, PermissionError):  # on Windows, it may still be open
-                    self._path(self.blocks.popleft()).unlink()
+                    os.unlink(self._path(self.blocks.popleft()))
 
     def append(self, batch: Tensors, flags: int, rate: float = 0) -> None:
         """Append a result of `Tensors.divided`."""
         program = self._name_of(batch.program) if batch.program else b""
-        self.unsaved_bytes += sum(array.nbytes for array in batch.arrays)
-        self.bytes += sum(array.nbytes for array in batch.arrays)
-        self.image_bytes += sum(array.nbytes for array in batch.arrays if array.dtype == "float32" and array.ndim > 2)
+        for array in batch.arrays:
+            self.unsaved_bytes += array.nbytes
+            self.bytes += array.nbytes
+            self.image_bytes += array.nbytes if array.ndim > 2 and array.dtype == "float32" else 0
         self.unsaved_batches += 1
         if self.unsaved_bytes >= self.save_bytes or self.unsaved_batches >= _SAVE_BATCHES:
             flags |= Flags.SAVES
@@ -201,7 +207,7 @@ class Writer:
 
     def _name_of(self, program: bytes) -> bytes:
         """Return the hash of a program, which is then on the disk."""
-        name = hash_of([program])
+        name = self._hash_of_program(program)
         if name not in self.programs:
             partial = self.directory / "program.partial"
             partial.unlink(missing_ok=True)
@@ -214,9 +220,8 @@ class Writer:
         return name
 
     def _begin_block(self) -> io.BufferedWriter:
-        partial = self.directory / "next.partial"
-        partial.unlink(missing_ok=True)
-        self.file, self.first = self.disk.create(partial), self.position.batches
+        self._partial.unlink(missing_ok=True)
+        self.file, self.first = self.disk.create(self._partial), self.position.batches
         self.file.write(bytes(HEADER.size))
         return self.file
 
@@ -228,7 +233,7 @@ class Writer:
         with file:
             file.seek(0)
             file.write(HEADER.pack(MAGIC, self.first, self.position.batches))
-        Path(file.name).rename(self._path(self.first))
+        os.rename(self._partial, self._path(self.first))
         self.blocks.append(self.first)
         self.sealed_at = time.monotonic()
 
@@ -237,7 +242,7 @@ class Writer:
         file, self.file = self.file, None
         if file:
             file.raw.close()
-            Path(file.name).unlink(missing_ok=True)
+            self._partial.unlink(missing_ok=True)
 
 
 def _disown_blocks() -> None:

@@ -65,7 +65,7 @@ class Tensors:
         values = [array.reshape(-1) for array in self.arrays]
         each = parallel_map if size >= 2 * _LEAST_PART_BYTES else map
         hashes = each(lambda first: _hash_of_part(values, self.samples, first, count), range(0, self.samples, count))
-        return replace(self, part_samples=count, part_hashes=b"".join(hashes))
+        return Tensors(self.arrays, self.samples, self.program, self.is_for_step, count, b"".join(hashes))
 
 
 @functools.lru_cache(maxsize=1024)

@@ -58,12 +58,25 @@ def needed_for(ops: list[Op], wanted: Iterable[Value]) -> list[Op]:
     return pruned(Function([], ops, list(wanted))).ops
 
 
-def evaluate(ops: Iterable[Op], known: Known) -> None:
-    """Add the results of some derivable operations, as far as their operands are known."""
-    with np.errstate(all="ignore"):
-        for op in ops:
-            result = op.results[0]
-            if op.code == "constant":
-                known[result] = op.attributes["data"].flat[0]
-            elif result not in known and all(arg in known for arg in op.args):
-                known[result] = _FUNCTIONS[op.code](*(known[arg] for arg in op.args)).astype(result.dtype)
+class Evaluator:
+    """Computes some derivable operations, for each batch. An optimizer has one for each of its parameters."""
+
+    def __init__(self, ops: Collection[Op]) -> None:
+        self._constants = {op.results[0]: op.attributes["data"].flat[0] for op in ops if op.code == "constant"}
+        others = (op for op in ops if op.code != "constant")
+        self._ops = [(op.results[0], _FUNCTIONS[op.code], op.args, np.dtype(op.results[0].dtype).type) for op in others]
+
+    def evaluate(self, known: Known) -> None:
+        """Add the results to `known`, as far as their operands are known."""
+        known |= self._constants
+        if not self._ops:
+            return
+        with np.errstate(all="ignore"):
+            for result, function, args, kind in self._ops:
+                try:
+                    operands = [known[arg] for arg in args]
+                except KeyError:  # a later phase may give it
+                    continue
+                if result not in known:
+                    value = function(*operands)
+                    known[result] = value if type(value) is kind else value.astype(kind)

@@ -14,10 +14,12 @@ WEIGHTS = "start.safetensors"
 _COMMENT = "# Written by dlnode's Python package. Its paths are relative to this directory."
 _MODEL = "\nmodel:\n"
 
+_ENCODER = json.JSONEncoder(default=lambda other: np.asarray(other).tolist())
+
 
 def encode(value: Any) -> str:
     """Return JSON, which is also YAML. The value may contain NumPy's numbers and Keras' own sequences."""
-    return json.dumps(value, default=lambda other: np.asarray(other).tolist())
+    return _ENCODER.encode(value)
 
 
 def write_job(path: Path, job: Json, origins: dict[str, str]) -> None:

@@ -25,11 +25,13 @@ TENSOR_HOOKS = "_backward_hooks", "_post_accumulate_grad_hooks"
 HAS_STEPPED = "_opt_called"  # an attribute of an optimizer
 PARSE_TO = "_parse_to"  # the function that reads the arguments of Module.to
 
+IgnoringSubclasses = torch._C.DisableTorchFunctionSubclass  # faster than `ignoring_subclasses`, but no decorator
+
 
 @contextlib.contextmanager
 def ignoring_subclasses() -> Iterator[None]:
     """Let no subclass of Tensor override functions."""
-    with torch._C.DisableTorchFunctionSubclass():
+    with IgnoringSubclasses():
         yield
 
 

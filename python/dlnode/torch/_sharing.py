@@ -149,6 +149,7 @@ class Sharing:
             return key in known and isinstance(of_source.parts[key].read(), torch.Tensor)
 
         self._common = {key: body.parts[key] for key in of_source.parts if key in body.parts and not is_variable(key)}
+        self.has_common = bool(self._common)
         of_body = [part for key, part in self._common.items() if body.may_write(key)]
         written = (key for key in of_source.parts if key not in known and of_source.may_write(key))
         shared = of_body + [part for key in written if (part := body.parts.get(key) or rest.parts.get(key))]

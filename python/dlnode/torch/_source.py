@@ -21,6 +21,7 @@ from dlnode.torch._trace._tracer import Tracer
 from dlnode.torch._trace._watch import Change, Moment, repeat
 
 _END: Any = object()
+_UNWATCHED = contextlib.nullcontext()
 _OWN_REFERENCES = 2  # to an item of a list: that of the list, and the argument of getrefcount
 
 
@@ -108,7 +109,8 @@ class Source:
         return self._watching(True, is_ahead)
 
     def _watching(self, is_body: bool, is_ahead: bool) -> Any:
-        return self.sharing.watching(is_body) if self.sharing and is_ahead else contextlib.nullcontext()
+        sharing = self.sharing
+        return sharing.watching(is_body) if sharing and sharing.has_common and is_ahead else _UNWATCHED
 
     def confirm(self, count: int) -> None:
         """Forget the first batches, whose results the loop gets now."""

@@ -1,5 +1,6 @@
 """Lets signal handlers and other threads use the model only at times when a call can give it a true state."""
 
+import _signal  # type: ignore[import-not-found]
 import contextlib
 import signal
 import sys
@@ -55,25 +56,29 @@ class Turns:
 
     def __init__(self, visiting: Callable[[], contextlib.AbstractContextManager[None]]) -> None:
         self.visiting = visiting
-        self._condition = threading.Condition()
+        self._lock = threading.RLock()
+        self._condition = threading.Condition(self._lock)
         self._owner: int | None = None  # the thread of the call, while it has the turn
         self._uses = 0  # that are running or waiting
         self._accepts_signals = self._has_ended = False
         self._deferred: list[Callable[[], Any]] = []
+        self._watched: list[Any] = []  # all handlers, as `watch_signals` has left them
 
     def take(self) -> None:
         """Wait for the uses that have begun. Later ones wait for the call."""
         if self._has_ended:
             return
         self._accepts_signals = False
-        with self._condition:
-            self._condition.wait_for(lambda: not self._uses)
+        with self._lock:
+            while self._uses:
+                self._condition.wait()
             self._owner = threading.get_ident()
 
     def give(self) -> None:
-        with self._condition:
+        with self._lock:
             self._owner = None
-            self._condition.notify_all()
+            if self._uses:
+                self._condition.notify_all()
         self._accept_signals()
 
     @contextlib.contextmanager
@@ -116,9 +121,12 @@ class Turns:
 
     def watch_signals(self) -> None:
         """Stand before each handler that the user has installed so far."""
+        if _installed() == self._watched or threading.current_thread() is not threading.main_thread():
+            return
         for number, handler in _handlers():
             if not isinstance(handler, _Handler):
                 signal.signal(number, _Handler(self, handler))
+        self._watched = _installed()
 
     def end(self) -> None:
         """Give the turn away for good."""
@@ -139,6 +147,11 @@ class Turns:
             with self.visiting():
                 self._deferred.pop(0)()
         self._accepts_signals = True
+
+
+def _installed() -> list[Any]:
+    """This runs for each batch, and signal.getsignal spends most of its time making an enum of its result."""
+    return list(map(_signal.getsignal, _SIGNALS))
 
 
 def _handlers() -> list[tuple[int, Any]]:

@@ -122,7 +122,12 @@ class Mark(NamedTuple):
 
 
 def encode_numbers(arrays: Sequence[Any]) -> list[tuple[str, str]]:
-    return [(array.dtype.name, array.tobytes().hex()) for array in arrays]
+    return [(_name_of(array.dtype), array.tobytes().hex()) for array in arrays]
+
+
+@functools.cache
+def _name_of(dtype: Any) -> str:
+    return str(dtype.name)
 
 
 def _decode_numbers(numbers: list[tuple[str, str]]) -> list[Any]:

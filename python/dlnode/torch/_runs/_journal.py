@@ -28,6 +28,7 @@ from dlnode.torch._runs._packed import PACKED, Extent, PackedResults
 HEAD, BATCHES, RESULTS = "call.json", "call.batches", "call.results"
 
 _SYNC_SECONDS = 2.0
+_APPENDING = os.O_WRONLY | os.O_APPEND | os.O_CREAT | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_BINARY", 0)
 
 
 class CorruptError(ValueError):
@@ -120,8 +121,9 @@ class Journal:
 
     def note_batch(self, index: int, mark: Mark) -> None:
         if self.directory:
-            self.chain[index + 1 :] = [_checksum(self.chain[index], index, mark)]
-            self._append(BATCHES, [[index, mark, self.chain[-1]]])
+            line, checksum = _line(self.chain[index], index, mark)
+            self.chain[index + 1 :] = [checksum]
+            self._append(BATCHES, line)
 
     def require_batch(self, index: int, fed: Fed, code: str, same_data: bool) -> None:
         """Raise ValueError unless a batch may stand for the one that the interrupted call has had."""
@@ -143,9 +145,9 @@ class Journal:
                 if extent or not data:
                     self._data[end] = extent or b""
                     content = [values, extent] if extent else values
-                    lines.append([end, content, _checksum(self.chain[end], end, content)])
+                    lines.append(_line(self.chain[end], end, content)[0])
         if self.directory:
-            self._append(RESULTS, lines)
+            self._append(RESULTS, "".join(lines))
 
     def reported(self, end: int) -> Reported:
         data = self._data[end]
@@ -167,11 +169,14 @@ class Journal:
             end = following
         return end
 
-    def _append(self, name: str, lines: list[Any]) -> None:
+    def _append(self, name: str, lines: str) -> None:
         assert self.directory, "it has files"
-        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_BINARY", 0)
-        with os.fdopen(os.open(self.directory / name, flags, 0o666), "wb") as file:
-            file.write("".join(f"\n{json.dumps(line)}" for line in lines).encode())
+        file, unwritten = os.open(f"{self.directory}{os.sep}{name}", _APPENDING, 0o666), lines.encode()
+        try:
+            while unwritten:
+                unwritten = unwritten[os.write(file, unwritten) :]
+        finally:
+            os.close(file)
 
     def sync(self, only_if_due: bool = False) -> None:
         """Let the lines outlast a power failure, as the checkpoints do."""
@@ -196,7 +201,14 @@ class Journal:
 
 
 def _checksum(before: str, number: int, content: Any) -> str:
-    return short_hash(json.dumps([before, number, content]).encode())
+    return _line(before, number, content)[1]
+
+
+def _line(before: str, number: int, content: Any) -> tuple[str, str]:
+    """Return a line, and its checksum. That is the hash of the JSON of the three arguments."""
+    members = f"{number}, {json.dumps(content)}"
+    checksum = short_hash(f"[{json.dumps(before)}, {members}]".encode())
+    return f'\n[{members}, "{checksum}"]', checksum
 
 
 def _lines(path: Path) -> Iterator[tuple[tuple[int, Any], Any]]:

@@ -76,12 +76,14 @@ class Batch:
     def _add_tensor(self, tensor: torch.Tensor) -> None:
         if tensor.grad_fn or isinstance(tensor, torch.nn.Parameter):
             self.trainable.append(len(self.tensors))
-        self._origins[len(self.tensors)] = weakref.ref(tensor.untyped_storage()), tensor.storage_offset()
+        storage = tensor.untyped_storage()
+        self._origins[len(self.tensors)] = weakref.ref(storage), tensor.storage_offset()
         dtype = torch.float32 if tensor.dtype in HALVES else tensor.dtype
-        self.tensors.append(_copy(tensor.detach(), dtype).requires_grad_(tensor.requires_grad))
+        own = _copy(tensor.detach(), dtype).requires_grad_() if tensor.requires_grad else _copy(tensor, dtype)
+        self.tensors.append(own)
         self.leaves.append(self.tensors[-1])
         self.cards.append(card_of(tensor))
-        self._storages.append(tensor.untyped_storage().data_ptr())
+        self._storages.append(storage.data_ptr())
         self.has_halves |= tensor.dtype in HALVES
 
     def shares_memory(self, index: int) -> bool:
@@ -150,8 +152,9 @@ class Batch:
 
     def array(self, index: int) -> Any:
         tensor = self.tensors[index]
-        array = tensor.detach().permute(self.order(tensor)).contiguous().numpy()
-        return array.astype(dtype_of(tensor), copy=False)
+        if self.axis or tensor.requires_grad or not tensor.is_contiguous():
+            tensor = tensor.detach().permute(self.order(tensor)).contiguous()
+        return tensor.numpy().astype(dtype_of(tensor), copy=False)
 
     def samples(self, indices: list[int]) -> int:
         """Return the most frequent length of some of its tensors, or 0 if they have none."""

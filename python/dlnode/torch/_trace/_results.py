@@ -137,6 +137,11 @@ def _padded(b: Builder, parts: list[Array], length: int) -> Value:
 
 def unpack(batches: Sequence[Sequence[Result]], reported: Reported, pooled: int) -> list[list[Any]]:
     """Return, for each batch of an update, a vector with the elements of each of its results."""
+    if pooled == 1 and not reported.data:  # the usual case: a few numbers
+        floats = np.array(reported.values)
+        starts = positions(batches[0], len(floats))
+        if None not in starts:
+            return [[_from_floats(floats[at:][: one.value.size], one.value) for one, at in zip(batches[0], starts)]]
     rows = np.array(reported.values).reshape(1 if pooled == 1 else pooled + 1, -1)
     room = rows.shape[1]
     words, data = Words.of(batches, room, pooled), np.frombuffer(reported.data, "<u4")

@@ -15,6 +15,7 @@ from dlnode._graph import _file
 from dlnode._graph._functions import POOL, TYPES, Builder, Function, Op, Value
 from dlnode._graph._layouts import pick
 from dlnode._graph._prune import all_ops, pruned, substituted, used_inputs
+from dlnode._graph._scalars import Evaluator
 from dlnode._graph._state import FROZEN, WEIGHT_ROLES, Entry, entry_of
 from dlnode._patching import without_collections
 from dlnode.torch._nests import map_leaves
@@ -24,7 +25,7 @@ from dlnode.torch._trace._formulas import Formula
 from dlnode.torch._trace._generators import Use
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._results import Result, Words, packed_logs, room_for, short_logs
-from dlnode.torch._trace._tensors import bits_of, widened
+from dlnode.torch._trace._tensors import bits_of, tensor_like, widened
 
 FILLER = Entry("filler", "weight", "float32", (1,), None, "", False)  # since a job needs a weight
 
@@ -147,11 +148,23 @@ class Trace:
         """Those of the lifted numbers that it reads or writes."""
         return {path for phase in self.phases for path in (*phase.inputs, *phase.effects)}
 
-    @property
+    @functools.cached_property
+    def evaluator(self) -> Evaluator:
+        return Evaluator(self.scalar_ops)
+
+    @functools.cached_property
+    def scalar_reads(self) -> list[tuple[Variable, Value]]:
+        return [(variable, value) for variable, value in self.reads.items() if value.size == 1]
+
+    @functools.cached_property
+    def scalar_writes(self) -> list[tuple[Variable, Value]]:
+        return [(variable, value) for variable, value in self.writes.items() if value.size == 1]
+
+    @functools.cached_property
     def logged(self) -> list[Result]:
         return [result for result in self.results if result and result.echo is None]
 
-    @property
+    @functools.cached_property
     def result_bytes(self) -> int:
         return sum(result.value.size * np.dtype(result.value.dtype).itemsize for result in self.logged)
 
@@ -204,7 +217,7 @@ class Trace:
                 return traced.clone() if isinstance(traced, torch.Tensor) else traced
             if result.echo is not None:
                 return batch.tensors[result.echo].numpy() if result.is_array else batch.tensors[result.echo]
-            tensor = torch.from_numpy(next(vectors)).to(traced.dtype).view(traced.shape)
+            tensor = tensor_like(traced, next(vectors))
             return tensor.item() if result.is_number else tensor
 
         return map_leaves(lambda traced: _moved(leaf(traced), next(cards, None)), self.returned)

@@ -62,6 +62,13 @@ def bits_of(tensor: Tensor) -> Any:
     return (tensor.view(torch.int16) if tensor.dtype in HALVES else tensor).numpy()
 
 
+def tensor_like(example: Tensor, elements: Any) -> Tensor:
+    """Return a vector of NumPy in the type and the shape of a tensor."""
+    if example.dtype is torch.float32:  # the usual result, for which NumPy is several times faster
+        return torch.from_numpy(elements.astype("float32", copy=False).reshape(example.shape))
+    return torch.from_numpy(elements).to(example.dtype).view(example.shape)
+
+
 def card_of(tensor: Tensor) -> torch.device | None:
     return tensor.device if tensor.is_cuda else None
 

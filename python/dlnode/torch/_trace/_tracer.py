@@ -290,7 +290,8 @@ class Tracer:
 
     def _replay(self, trace: Trace, batch: Batch, is_new: bool = False) -> _Inputs | None:
         """Do in Python what a trace does, and return its inputs. If a guard fails, nothing has changed."""
-        known: _scalars.Known = {x: self.counters[v] for v, x in trace.reads.items() if v in self.counters}
+        counters = self.counters
+        known: _scalars.Known = {x: counters[v] for v, x in trace.scalar_reads if v in counters}
         plain: Plain = {value: batch.leaves[i] for i, value in trace.arrays.items() if i < len(batch.leaves)}
         _give(known, plain, trace.batch_numbers, batch.numbers)
         start, self._unforeseen = self.moment() if len(trace.phases) > 1 else None, []
@@ -302,12 +303,15 @@ class Tracer:
             if phase.scheduler:
                 self._apply(phase, known, plain)
                 self._step_scheduler(trace, phase, _resolved(phase.arguments, known, plain))
-        if is_new or self.watch_of(trace.after).signature != self.watch.signature:
+        if is_new or self._differs_from(trace.after):
             self.move_to(trace.after)
         self._apply(trace.phases[-1], known, plain)
         self._count(trace, known)
         extended = batch.extended({index: plain[value] for index, value in trace.arrays.items()})
         return extended, [float(known[value]) for value in trace.numbers]
+
+    def _differs_from(self, snapshot: Snapshot) -> bool:
+        return snapshot is not self.snapshot and self.watch_of(snapshot).signature != self.watch.signature
 
     def _evaluate(self, trace: Trace, phase: Phase, known: _scalars.Known, plain: Plain, is_new: bool) -> bool:
         """Compute the numbers of a phase, and report whether the trace holds for them."""
@@ -328,7 +332,7 @@ class Tracer:
                 return False
             if formula.result and not isinstance(plain[formula.result], np.ndarray):
                 _give(known, plain, [formula.result], [plain[formula.result]])
-        _scalars.evaluate(trace.scalar_ops, known)
+        trace.evaluator.evaluate(known)
         failed = [guard for guard in phase.guards if known.get(guard.value) != guard.expected]
         if failed and not is_new:
             remedy = "Use it only in arithmetic, or let the batch bring the result"
@@ -350,8 +354,12 @@ class Tracer:
 
     def _count(self, trace: Trace, known: _scalars.Known) -> None:
         """Earlier positions keep their own dictionary."""
-        written = {variable: known.get(value) for variable, value in trace.writes.items() if value.size == 1}
-        self.counters = {variable: x for variable, x in (self.counters | written).items() if x is not None}
+        self.counters = counters = self.counters.copy()
+        for variable, value in trace.scalar_writes:
+            if value in known:
+                counters[variable] = known[value]
+            else:
+                counters.pop(variable, None)
 
     # New traces
 

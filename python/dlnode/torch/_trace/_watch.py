@@ -1,5 +1,6 @@
 """Tells quickly whether the Python state that a step reads has changed, and returns to an earlier moment of it."""
 
+import collections
 import enum
 import functools
 import hashlib
@@ -59,10 +60,11 @@ class Watch:
 
         changing = {place.path for place in self.numbers}
         self._fixed = [place for place in places if place.path not in changing and place.is_assignable]
-        self._in_dicts = _Group(dict.get, [place for place in self._fixed if isinstance(place.container, dict)])
-        others = [place for place in self._fixed if not isinstance(place.container, dict)]
-        self._in_tensors = _Group(getattr, [place for place in others if _is_of_tensor(place)])
-        self._others = [place for place in others if not _is_of_tensor(place)]
+        by_reader = collections.defaultdict(list)
+        for place in self._fixed:
+            by_reader[_reader_of(place)].append(place)
+        self._others = by_reader.pop(None, [])
+        self._groups = [_Group(read, group) for read, group in by_reader.items() if read]
 
     def _describe(self, place: Place) -> str:
         value = place.value
@@ -80,11 +82,10 @@ class Watch:
 
     def is_current(self) -> bool:
         """Report quickly whether nothing but the lifted numbers has been assigned since the snapshot."""
-        with _private.ignoring_subclasses():
+        with _private.IgnoringSubclasses():
             return (
-                list(map(len, self._sized)) == self._lengths
-                and self._in_dicts.is_current()
-                and self._in_tensors.is_current()
+                list(map(len, self._sized)) == self._lengths  # so each index is valid
+                and all(map(_Group.is_current, self._groups))
                 and all(place.get() is place.value for place in self._others)
             )
 
@@ -158,8 +159,13 @@ class _Group:
         return all(map(operator.is_, map(self.read, self.owners, self.keys), self.values))
 
 
-def _is_of_tensor(place: Place) -> bool:
-    return place.is_virtual and isinstance(place.container.owner, torch.Tensor)
+def _reader_of(place: Place) -> Callable[[Any, Any], Any] | None:
+    """Return a built-in function that reads a place, if there is one."""
+    if isinstance(place.container, dict):
+        return dict.get
+    if isinstance(place.container, list):
+        return operator.getitem
+    return getattr if place.is_virtual and isinstance(place.container.owner, torch.Tensor) else None
 
 
 def _is_code(value: Any) -> bool:
