@@ -17,6 +17,7 @@ from dlnode.torch import _private
 from dlnode.torch._sharing import IN_PIECES, Fingerprint, Sharing, reach_of
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._code import users_line
+from dlnode.torch._trace._copies import Copier
 from dlnode.torch._trace._tracer import Tracer
 from dlnode.torch._trace._watch import Change, Moment, repeat
 
@@ -42,6 +43,7 @@ class Source:
         self.is_in_step = False  # whether no batch may be read before the loop has the result of the one before
         self._items = self.reminder.watching("the call", given)
         self._reads = collections.deque[Read]()  # whose results the loop has not got
+        self._copier = Copier()
         self._position = 0  # of the next one that the tracer gets
 
     def open(self) -> None:
@@ -51,6 +53,7 @@ class Source:
     def close(self) -> None:
         """Keep for a later call what the loop has not got. Python must have the state of the last result."""
         self.reminder.close()
+        self._copier.close()
         given, self.given, self._items, self.sharing = self.given, (), iter(()), None
         if not self._reads or not self._reads[0].batch:
             return
@@ -80,7 +83,7 @@ class Source:
         try:
             with self._watching(False, bool(self._reads)), self.reading():
                 item = next(self._items, _END)
-                batch = None if item is _END else Batch(item, self.axis)
+                batch = None if item is _END else Batch(item, self.axis, self._copier)
         except Exception as raised:
             batch, error = None, raised
         is_current = moment.watch.is_current()

@@ -14,10 +14,10 @@ from dlnode._graph._functions import TYPES
 from dlnode._refusals import TranslationError
 from dlnode.torch._nests import map_leaves
 from dlnode.torch._trace._code import Place
+from dlnode.torch._trace._copies import Copier
 from dlnode.torch._trace._numbers import is_plain
 from dlnode.torch._trace._tensors import HALVES, card_of, dtype_of
 
-_HUGE_FROM = 4 << 20  # bytes of an array
 _from_numpy = torch.from_numpy  # as it is outside of a trace
 
 
@@ -27,8 +27,8 @@ class Batch:
     It has copies of the tensors on the CPU, since a source may reuse them. Each has its samples first in memory.
     """
 
-    def __init__(self, given: Any, axis: int) -> None:
-        self.axis, self.has_halves = axis, False
+    def __init__(self, given: Any, axis: int, copier: Copier | None = None) -> None:
+        self.axis, self.has_halves, self._copier = axis, False, copier or Copier()
         self.tensors: list[torch.Tensor] = []  # also one for each array
         self.leaves: list[Any] = []  # the tensor or the array that `nest` has for each of those
         self.cards: list[torch.device | None] = []  # from which they have come
@@ -79,8 +79,10 @@ class Batch:
         storage = tensor.untyped_storage()
         self._origins[len(self.tensors)] = weakref.ref(storage), tensor.storage_offset()
         dtype = torch.float32 if tensor.dtype in HALVES else tensor.dtype
-        own = _copy(tensor.detach(), dtype).requires_grad_() if tensor.requires_grad else _copy(tensor, dtype)
-        self.tensors.append(own)
+        if tensor.requires_grad:
+            self.tensors.append(self._copier.copy(tensor.detach(), dtype).requires_grad_())
+        else:
+            self.tensors.append(self._copier.copy(tensor, dtype))
         self.leaves.append(self.tensors[-1])
         self.cards.append(card_of(tensor))
         self._storages.append(storage.data_ptr())
@@ -169,15 +171,6 @@ def tensor_of(array: Any) -> torch.Tensor:
 
 def clone_of(tensor: torch.Tensor) -> torch.Tensor:
     return tensor.detach().clone().requires_grad_(tensor.requires_grad)
-
-
-def _copy(tensor: torch.Tensor, dtype: torch.dtype) -> torch.Tensor:
-    """A large copy gets its memory from NumPy, which asks for huge pages. Page faults would take most of the time."""
-    size = tensor.numel() * dtype.itemsize
-    if size < _HUGE_FROM:
-        return tensor.to("cpu", dtype, copy=True)
-    memory = torch.from_numpy(np.empty(size, "uint8")).view(dtype)
-    return memory.as_strided(tensor.shape, torch.empty_like(tensor, device="meta").stride()).copy_(tensor)
 
 
 def selects_trace(leaf: Any) -> bool:
