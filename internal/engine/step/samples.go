@@ -237,6 +237,9 @@ func (s *samples) loadOne(mb microbatch, j int, raw []float32) (err error) {
 
 // loadSample reads sample i into x and y, and augments it if it is a training sample.
 func (s *samples) loadSample(i int, mb microbatch, raw, x, y []float32) (id uint64, err error) {
+	if mb.fed != nil && mb.fed.batch.Tensors != nil { // the pass reads these itself, and neither x nor y
+		return mb.fed.Read(i, nil, nil)
+	}
 	data := s.data
 	if s.frozen != nil {
 		return s.frozen.Read(s.ctx, mb.split(), data, i, x, y)
