@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/internal/data/parallel"
 )
 
 // An origin reads the files of the writer: a Store, or a Source. It verifies nothing. It returns batches.ErrDeleted for
@@ -46,6 +47,47 @@ func (o outline) decode(layout *batches.Layout) (*batches.Block, error) {
 
 // fill reads some parts, and adds them to their batches once they are verified.
 func fill(ctx context.Context, from origin, parts []batches.Part) error {
+	if _, isLocal := from.(*Store); isLocal { // each group is hashed while it is still in the cache of its core
+		return inGroups(ctx, parts, func(lo, hi int) error {
+			values, err := readParts(ctx, from, parts[lo:hi])
+			if err != nil {
+				return err
+			}
+			return verify(parts[lo:hi], values)
+		})
+	}
+	values, err := readParts(ctx, from, parts)
+	if err != nil {
+		return err
+	}
+	return inGroups(ctx, parts, func(lo, hi int) error { return verify(parts[lo:hi], values[lo:hi]) })
+}
+
+// A goroutine pays for so many bytes. So many of them verify several gigabytes in a second.
+const (
+	groupBytes = 1 << 20
+	mostGroups = 4
+)
+
+// inGroups divides parts into ranges, and calls work for several of them at a time.
+func inGroups(ctx context.Context, parts []batches.Part, work func(lo, hi int) error) error {
+	bounds, size := []int{0}, int64(0)
+	for i, part := range parts {
+		if size += part.Bytes(); size >= groupBytes || i == len(parts)-1 {
+			bounds, size = append(bounds, i+1), 0
+		}
+	}
+	groups := len(bounds) - 1
+	return parallel.Workers(ctx, max(1, min(groups, mostGroups)), func(_ context.Context, rank int) (err error) {
+		for i := rank; err == nil && i < groups; i += mostGroups {
+			err = work(bounds[i], bounds[i+1])
+		}
+		return err
+	})
+}
+
+// readParts returns the bytes of the extents of each part.
+func readParts(ctx context.Context, from origin, parts []batches.Part) ([][][]byte, error) {
 	var pieces []piece
 	values := make([][][]byte, len(parts))
 	for i, part := range parts {
@@ -54,9 +96,11 @@ func fill(ctx context.Context, from origin, parts []batches.Part) error {
 			pieces, values[i] = append(pieces, piece{e.Block, e.Offset, data}), append(values[i], data)
 		}
 	}
-	if err := from.values(ctx, pieces); err != nil {
-		return err
-	}
+	return values, from.values(ctx, pieces)
+}
+
+// verify adds the results of readParts to their batches, as far as they are intact.
+func verify(parts []batches.Part, values [][][]byte) error {
 	for i, part := range parts {
 		if err := part.Fill(values[i]); err != nil {
 			return invalidError{fmt.Errorf("the writer's batch %d is invalid: %w", part.Batch.Number, err)}
