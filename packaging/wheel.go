@@ -30,6 +30,7 @@ Version: %s
 Summary: Fault-tolerant, data-parallel, reproducible deep learning on CPUs
 License-Expression: Apache-2.0
 Requires-Python: >=3.14
+Requires-Dist: blake3>=1.0.8
 Requires-Dist: filelock>=3.30.3
 Requires-Dist: numpy>=2.3.2
 Requires-Dist: platformdirs>=3

@@ -262,12 +262,16 @@ def test_a_full_feed_forces_checkpoints(tmp_path: Path, monkeypatch: pytest.Monk
     assert 0 < max(sizes) < 3 * (40_000 + 17_000)
 
 
+@pytest.mark.parametrize("uses_blake3", [False, True])
 @pytest.mark.parametrize("name", ["000000000001.block", f"{_encoding.hash_of([b'second']).hex()}.program"])
-def test_a_block_is_written_again_if_it_or_its_program_is_truncated(name: str, tmp_path: Path) -> None:
+def test_a_block_is_written_again_if_it_or_its_program_is_truncated(
+    name: str, uses_blake3: bool, tmp_path: Path
+) -> None:
     layout, arrays = _blocks.Layout([3, 1], True, False), [floats(2, 3), np.arange(5)]
     writer = _blocks.Writer(tmp_path, layout, 1 << 20)
     for program in b"first", b"second", b"":
-        writer.append(_encoding.Tensors(arrays, 2, program, is_for_step=True).divided(1), _encoding.Flags.IS_LAST)
+        batch = _encoding.Tensors(arrays, 2, program, is_for_step=True, uses_blake3=uses_blake3)
+        writer.append(batch.divided(1), _encoding.Flags.IS_LAST)
     assert _blocks.Writer(tmp_path, layout, 1 << 20).position == writer.position
     truncated = writer.directory / name
     truncated.write_bytes(truncated.read_bytes()[:-1])

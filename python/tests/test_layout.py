@@ -58,7 +58,8 @@ def test_one_module_has_the_private_names_of_pytorch() -> None:
 
 
 def test_the_command_imports_no_library() -> None:
-    libraries = {"filelock", "numpy", "platformdirs", "safetensors", "xxhash", "yaml", "google.protobuf", *FRAMEWORKS}
+    libraries = {"blake3", "filelock", "numpy", "platformdirs", "safetensors", "xxhash", "yaml", "google.protobuf"}
+    libraries.update(FRAMEWORKS)
     script = "import sys, dlnode.__main__; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
     assert libraries.isdisjoint(loaded)

@@ -55,6 +55,7 @@ const (
 	// These are flags only in a block.
 	hasProgram // it has or names Label.Program
 	isForStep  // its tensors are those of a traced step, and not the columns of the job
+	usesBLAKE3 // for its parts, in place of SHA-256
 
 	allFlags = Validates | IsLast | Saves | HasRate
 )
@@ -154,6 +155,7 @@ type Batch struct {
 	place       Extent          // of all its values
 
 	partSamples int
+	usesBLAKE3  bool                       // for the hashes of its parts
 	partHashes  []byte                     // nil in version 1, whose only part is in the head
 	parts       []atomic.Pointer[[][]byte] // the values in each tensor; nil while the part is missing
 }

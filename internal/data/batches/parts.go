@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/zeebo/blake3"
+
 	"github.com/dlnode/dlnode/internal/compute/program"
 )
 
@@ -85,14 +87,17 @@ func (p Part) cut(block []byte) (values [][]byte) {
 
 // Fill verifies the bytes of the Extents, and adds them to the batch, which shares their memory.
 func (p Part) Fill(values [][]byte) error {
-	if hash := hashOfPart(values); !bytes.HasPrefix(p.Batch.partHashes[p.Index*len(hash):], hash[:]) {
+	if hash := p.Batch.hashOfPart(values); !bytes.HasPrefix(p.Batch.partHashes[p.Index*len(hash):], hash[:]) {
 		return errCorrupt
 	}
 	return p.keep(values)
 }
 
-func hashOfPart(values [][]byte) Hash {
+func (b *Batch) hashOfPart(values [][]byte) Hash {
 	h := sha256.New()
+	if b.usesBLAKE3 {
+		h = blake3.New()
+	}
 	for _, some := range values {
 		h.Write(some)
 	}

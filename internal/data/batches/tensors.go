@@ -76,10 +76,11 @@ func (b *Batch) decodeHead(head []byte, valueBytes int64) error {
 	if c.isTruncated {
 		return errTruncated
 	}
-	encoding, err := b.decodeLabel(label, hasProgram|isForStep, b.layout)
+	encoding, err := b.decodeLabel(label, hasProgram|isForStep|usesBLAKE3, b.layout)
 	if err != nil {
 		return err
 	}
+	b.usesBLAKE3 = encoding&usesBLAKE3 != 0
 	if b.partSamples = int(c.number(4)); b.partSamples < 1 {
 		return errors.New("its parts have no samples")
 	}
@@ -149,13 +150,13 @@ func EncodeColumns(previous Hash, l Label, partSamples int, tensors ...program.T
 		name := HashOfProgram(l.Program)
 		head = append(head, name[:]...)
 	}
-	b := &Batch{Label: l, shapes: program.ShapesOf(tensors), partSamples: partSamples}
+	b := &Batch{Label: l, shapes: program.ShapesOf(tensors), partSamples: partSamples, usesBLAKE3: l.Has(usesBLAKE3)}
 	var values []byte
 	for _, t := range tensors {
 		values = append(values, t.Data...)
 	}
 	for index := 0; index*partSamples < l.Samples; index++ {
-		part := hashOfPart(Part{b, index}.cut(values))
+		part := b.hashOfPart(Part{b, index}.cut(values))
 		head = append(head, part[:]...)
 	}
 	hash := hashOf(previous, head)

@@ -1,6 +1,7 @@
 package batches
 
 import (
+	"encoding/hex"
 	"slices"
 	"strings"
 	"testing"
@@ -81,6 +82,25 @@ func TestEachByteOfABatchOfTensorsIsVerified(t *testing.T) {
 		if _, err := Decode(valid[:i], stepLayout); err == nil {
 			t.Errorf("the first %d bytes were accepted", i)
 		}
+	}
+}
+
+func TestAFlagSelectsBLAKE3ForTheParts(t *testing.T) {
+	t.Parallel()
+	const want = "6437b3ac38465133ffb63b75273a8db548c558465d79db03fd359c6cd5bd9d85" // the published hash of "abc"
+	label := Label{Samples: 1, Flags: usesBLAKE3}
+	batch, _ := EncodeTensors(Hash{}, label, 1, program.TensorOf[uint8](program.Uint8.Of(1, 3), 'a', 'b', 'c'))
+	data := append(Header{End: 1, HasTensors: true}.Encode(), batch...)
+	block, err := Decode(data, stepLayout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b := block.Batch(0); hex.EncodeToString(b.partHashes) != want || b.Flags != 0 {
+		t.Errorf("the part has the hash %x, and the label the flags %d", b.partHashes, b.Flags)
+	}
+	data[len(data)-1] ^= 1
+	if _, err := Decode(data, stepLayout); err == nil {
+		t.Error("a flipped bit of the values was accepted")
 	}
 }
 

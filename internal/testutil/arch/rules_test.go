@@ -86,6 +86,7 @@ var libraries = map[string][]string{
 	"github.com/spf13/cobra":           {"cmd/dlnode/"},
 	"github.com/spf13/pflag":           {"cmd/dlnode/"},
 	"golang.org/x/term":                {"internal/launch/ui/", "cmd/dlnode/"},
+	"github.com/zeebo/blake3":          {"internal/data/batches/"},
 	"go.yaml.in/yaml/v3":               {"job/", "tune/", "internal/draft/settings.go", "internal/draft/continued.go", "internal/launch/dispatch/manifests.go"},
 	"golang.org/x/sys":                 {"internal/testutil/rig/", "internal/compute/kernel/", "internal/data/pixel/", "cmd/dlnode/*_test.go", "internal/sys/"},
 	"gonum.org/v1/plot":                {"internal/launch/chart/"},

@@ -16,7 +16,8 @@ cp python/tests/torch/{conftest,cuda_scripts,loops,test_real_gpu}.py "$stage/tes
 cp examples/torch/mnist.py "$here"/*.py "$stage"
 # Python 3.14 defers annotations by default, and 3.12 has to be told.
 find "$stage" -name '*.py' -exec sed -i '1i from __future__ import annotations' {} +
-python3 -m pip install --quiet --disable-pip-version-check --no-compile --target "$stage/site" filelock platformdirs xxhash
+python3 -m pip install --quiet --disable-pip-version-check --no-compile --target "$stage/site" \
+	--python-version 3.12 --only-binary :all: blake3 filelock platformdirs xxhash
 
 for file in "${DLNODE_TEST_DATA:-/nonexistent}"/mnist/*.gz; do # without these, the example downloads them
 	[ ! -e "$file" ] || gunzip -c "$file" >"$stage/data/MNIST/raw/$(basename "$file" .gz)"

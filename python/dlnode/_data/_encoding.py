@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 import numpy as np
+from blake3 import blake3
 
 from dlnode._data._samples import Form, form_of
 
@@ -36,6 +37,7 @@ class Flags(enum.IntEnum):  # combining these gives plain integers, which are fa
     HAS_RATE = 8
     HAS_PROGRAM = 16
     IS_FOR_STEP = 32
+    USES_BLAKE3 = 64
 
 
 @dataclass(frozen=True)
@@ -46,6 +48,7 @@ class Tensors:
     samples: int
     program: bytes = b""  # with its step, if the job lacks that
     is_for_step: bool = False  # whether a traced step takes exactly these arrays; otherwise they are the job's columns
+    uses_blake3: bool = False  # for its parts, in place of SHA-256
 
     # `divided` sets these.
     part_samples: int = 0
@@ -64,8 +67,9 @@ class Tensors:
         count = _part_samples(microbatch, size // self.samples)
         values = [array.reshape(-1) for array in self.arrays]
         each = parallel_map if size >= 2 * _LEAST_PART_BYTES else map
-        hashes = each(lambda first: _hash_of_part(values, self.samples, first, count), range(0, self.samples, count))
-        return Tensors(self.arrays, self.samples, self.program, self.is_for_step, count, b"".join(hashes))
+        hash_from = functools.partial(_hash_of_part, self.uses_blake3, values, self.samples, count)
+        hashes = b"".join(each(hash_from, range(0, self.samples, count)))
+        return Tensors(self.arrays, self.samples, self.program, self.is_for_step, self.uses_blake3, count, hashes)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -74,13 +78,13 @@ def _part_samples(microbatch: int, sample_bytes: int) -> int:
     return next((count for count in divisors if count * sample_bytes >= _LEAST_PART_BYTES), microbatch)
 
 
-def _hash_of_part(values: Sequence[Any], samples: int, first: int, count: int) -> bytes:
+def _hash_of_part(uses_blake3: bool, values: Sequence[Any], samples: int, count: int, first: int) -> bytes:
     """Return the hash of some samples, of which each has an equal share of each vector, rounded up."""
-    digest = hashlib.sha256()
+    digest = blake3() if uses_blake3 else hashlib.sha256()
     for vector in values:
         share = -(-len(vector) // samples)
-        digest.update(vector[first * share : (first + count) * share])
-    return digest.digest()
+        digest.update(vector[first * share : (first + count) * share].view(np.uint8).data)
+    return bytes(digest.digest())
 
 
 class Entry(NamedTuple):
@@ -105,6 +109,7 @@ def hash_of(parts: Iterable[Any]) -> bytes:
 def encode(previous: bytes, batch: Tensors, flags: int, rate: float, program: bytes) -> tuple[bytes, list[Any]]:
     """Return the hash of a divided batch, and the pieces that a block has for it."""
     flags |= (Flags.HAS_PROGRAM if program else 0) | (Flags.IS_FOR_STEP if batch.is_for_step else 0)
+    flags |= Flags.USES_BLAKE3 if batch.uses_blake3 else 0
     shapes = _shapes(batch.part_samples, form_of(list(batch.arrays)))
     hashed = _LABEL.pack(flags, batch.samples, rate) + shapes + program + batch.part_hashes
     digest = hash_of([previous, hashed])
@@ -166,7 +171,7 @@ def _read_tensors(fields: _Fields, number: int) -> Entry:
         vectors.append(np.frombuffer(values.take(size), _TYPES[code]))
     program = head.hash() if flags & Flags.HAS_PROGRAM else b""
     for first in range(0, samples, part_samples):
-        if _hash_of_part(vectors, samples, first, part_samples) != head.hash():
+        if _hash_of_part(bool(flags & Flags.USES_BLAKE3), vectors, samples, part_samples, first) != head.hash():
             raise ValueError("the values of a batch do not match their hash")
     return Entry(number, previous, digest, flags, rate, program, vectors)
 

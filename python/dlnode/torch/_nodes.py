@@ -138,7 +138,8 @@ class Nodes:
             program, computation = self._program(step, words)
             batch, numbers = self._divided(arrays, step.samples, program), arrays[len(step.trace.tensors) :]
             data, settings = short_hash(batch.part_hashes), short_hash(repr(taken.settings).encode())
-            mark = Mark(data, self.form.part, encode_numbers(numbers), settings, computation, self.tracer, flags)
+            facts = encode_numbers(numbers), settings, computation, self.tracer, flags, batch.uses_blake3
+            mark = Mark(data, self.form.part, *facts)
             self._append(Fed(batch, mark))
             self.sent += 1
         if is_last and is_training and self.writer.position.epoch == self.journal.epoch:
@@ -157,7 +158,9 @@ class Nodes:
 
     def _divided(self, arrays: list[Any], samples: int, program: bytes) -> Tensors:
         own = b"" if program == self._main else program
-        return Tensors(arrays, samples, own, is_for_step=True).divided(self.form.part or samples, self._hashing.map)
+        uses_blake3 = not self.form.is_old  # the hash keys the noise of a quantization, so a stored run keeps its own
+        tensors = Tensors(arrays, samples, own, is_for_step=True, uses_blake3=uses_blake3)
+        return tensors.divided(self.form.part or samples, self._hashing.map)
 
     def _append(self, fed: Fed) -> None:
         if self.sent >= self._earlier:

@@ -119,6 +119,7 @@ class Mark(NamedTuple):
     step: str  # a hash of its program and of the variables that this uses
     tracer: str
     flags: int
+    uses_blake3: bool = False  # for the parts from whose hashes `data` follows
 
 
 def encode_numbers(arrays: Sequence[Any]) -> list[tuple[str, str]]:
@@ -156,9 +157,9 @@ class Fed(NamedTuple):
         if own.step == had.step and own.settings != had.settings:
             return Difference("another learning rate or other number")
         if own.step == had.step:
-            is_same = self._hash(had.microbatch, own.numbers) == had.data
+            is_same = self._hash(had, own.numbers) == had.data
         else:
-            is_same = self._has_numbers(had.numbers) and had.data in ("", self._hash(had.microbatch, had.numbers))
+            is_same = self._has_numbers(had.numbers) and had.data in ("", self._hash(had, had.numbers))
         return None if is_same else Difference("other data", is_in_data=True)
 
     def _has_numbers(self, others: list[tuple[str, str]] | None) -> bool:
@@ -167,11 +168,12 @@ class Fed(NamedTuple):
         comparable = ((one, other) for one, other in pairs if (one.dtype, one.size) == (other.dtype, other.size))
         return all(np.array_equal(np.sort(one), np.sort(other), equal_nan=True) for one, other in comparable)
 
-    def _hash(self, microbatch: int, numbers: list[tuple[str, str]] | None) -> str:
-        """Return the hash that it would have with another division and other numbers."""
+    def _hash(self, like: Mark, numbers: list[tuple[str, str]] | None) -> str:
+        """Return the hash that it would have with the parts of another batch, and with other numbers."""
         own, batch = self.mark.numbers or [], self.batch
         numbers = own if numbers is None else [(dtype, values) for dtype, values in numbers]
-        if (microbatch, numbers) == (self.mark.microbatch, own):
+        if (like.microbatch, like.uses_blake3, numbers) == (self.mark.microbatch, self.mark.uses_blake3, own):
             return self.mark.data
         arrays = [*batch.arrays[: len(batch.arrays) - len(own)], *_decode_numbers(numbers)]
-        return short_hash(Tensors(arrays, batch.samples).divided(microbatch or batch.samples).part_hashes)
+        tensors = Tensors(arrays, batch.samples, uses_blake3=like.uses_blake3)
+        return short_hash(tensors.divided(like.microbatch or batch.samples).part_hashes)
