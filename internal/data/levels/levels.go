@@ -40,9 +40,24 @@ type table struct {
 
 const slotBits = 13 // so that few levels collide
 
+func slotOf(level uint32) uint32 { return level * 0x9e3779b1 >> (32 - slotBits) }
+
+// known sets the indices of the first values, as far as their levels are in their own slots. It returns their number.
+func (t *table) known(indices, values []byte) int {
+	for i := range indices {
+		level := binary.LittleEndian.Uint32(values[i*valueBytes : (i+1)*valueBytes])
+		entry := t.slots[slotOf(level)]
+		if entry == 0 || t.levels[byte(entry-1)] != level {
+			return i
+		}
+		indices[i] = byte(entry - 1)
+	}
+	return len(indices)
+}
+
 // index returns that of a level, which it adds if necessary. It reports false if the table is full.
 func (t *table) index(level uint32) (index byte, fits bool) {
-	for slot := level * 0x9e3779b1 >> (32 - slotBits); ; slot = (slot + 1) % (1 << slotBits) {
+	for slot := slotOf(level); ; slot = (slot + 1) % (1 << slotBits) {
 		entry := t.slots[slot]
 		if entry == 0 {
 			if t.count == mostLevels {
@@ -119,6 +134,11 @@ func (p *Packer) scan(src []byte, channels int) (cost float64) {
 	clear(tables)
 	indices := slices.Grow(p.indices[:0], len(src)/valueBytes)[:len(src)/valueBytes]
 	for i, c := 0, 0; i < len(indices); i++ {
+		if channels == 1 { // as in all images of PyTorch
+			if i += tables[0].known(indices[i:], src[i*valueBytes:]); i == len(indices) {
+				break
+			}
+		}
 		index, fits := tables[c].index(binary.LittleEndian.Uint32(src[i*valueBytes:]))
 		if !fits {
 			indices = indices[:i]
