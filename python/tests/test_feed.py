@@ -262,6 +262,22 @@ def test_a_full_feed_forces_checkpoints(tmp_path: Path, monkeypatch: pytest.Monk
     assert 0 < max(sizes) < 3 * (40_000 + 17_000)
 
 
+@pytest.mark.parametrize(
+    ("state_bytes", "most_bytes", "wanted"),
+    [(10**6, 10**6, [10, 20, 30, 40, 50, 60]), (10**9, 10**6, [25, 50]), (10**9, 1500, [15, 30, 45, 60])],
+)
+def test_a_large_state_rests_between_checkpoints_while_the_disk_has_room(
+    state_bytes: int, most_bytes: int, wanted: list[int], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(_blocks, "time", clock)
+    writer = _blocks.Writer(tmp_path, _blocks.Layout([], True, False), 1000, state_bytes, most_bytes)
+    for _ in range(60):
+        clock.now += 20.1
+        writer.append(_encoding.Tensors([np.zeros(100, "uint8")], 1, is_for_step=True).divided(1), 0)
+    assert list(writer.saves) == wanted
+
+
 @pytest.mark.parametrize("uses_blake3", [False, True])
 @pytest.mark.parametrize("name", ["000000000001.block", f"{_encoding.hash_of([b'second']).hex()}.program"])
 def test_a_block_is_written_again_if_it_or_its_program_is_truncated(

@@ -30,6 +30,11 @@ LEAST_SAVE_BYTES = 256 << 20
 _SAVE_BATCHES = 2000
 _MOST_SAVES = 3
 
+# The checkpoint of a large state takes about 5 ns for each byte. As far as the disk has room, the next one is asked for
+# only after a hundred times as long.
+_LARGE_STATE_BYTES = 16 << 20
+_REST_SECONDS_PER_BYTE = 100 * 5e-9
+
 _RELEASE_SECONDS = 0.1  # between two looks at the checkpoints
 _HASHED_PROGRAMS = 16  # whose hashes are kept, since most batches bring the program of an earlier one
 
@@ -87,10 +92,15 @@ def remove(run: Path) -> None:
 
 
 class Writer:
-    """Appends batches to the feed of a run, after those that its newest checkpoint covers and those that it has."""
+    """Appends batches to the feed of a run, after those that its newest checkpoint covers and those that it has.
 
-    def __init__(self, run: Path, layout: Layout, save_bytes: int) -> None:
-        self.run, self.layout, self.save_bytes = run, layout, save_bytes
+    Between two checkpoints that it asks for lie `save_bytes`, and up to `most_bytes` if a large state needs a rest.
+    """
+
+    def __init__(self, run: Path, layout: Layout, save_bytes: int, state_bytes: int = 0, most_bytes: int = 0) -> None:
+        self.run, self.layout, self.save_bytes, self.most_bytes = run, layout, save_bytes, max(save_bytes, most_bytes)
+        self.rest_seconds = _REST_SECONDS_PER_BYTE * state_bytes if state_bytes >= _LARGE_STATE_BYTES else 0
+        self.asked_at = time.monotonic()  # for the latest checkpoint
         self.directory = directory(run)
         self.directory.mkdir(parents=True, exist_ok=True)
         intact = (meta for path, meta in _checkpoints.newest_first(run) if _checkpoints.is_intact(path))
@@ -187,8 +197,9 @@ class Writer:
             self.bytes += array.nbytes
             self.image_bytes += array.nbytes if array.ndim > 2 and array.dtype == "float32" else 0
         self.unsaved_batches += 1
-        if self.unsaved_bytes >= self.save_bytes or self.unsaved_batches >= _SAVE_BATCHES:
+        if self._is_save_due():
             flags |= Flags.SAVES
+            self.asked_at = time.monotonic()
             self.unsaved_bytes = self.unsaved_batches = 0
         digest, pieces = _encoding.encode(self.position.hash, batch, flags, rate, program)
 
@@ -204,6 +215,11 @@ class Writer:
         is_due = file.tell() >= _BLOCK_BYTES or time.monotonic() - self.sealed_at >= _BLOCK_SECONDS
         if is_due or flags & (Flags.SAVES | Flags.IS_LAST):
             self.seal()
+
+    def _is_save_due(self) -> bool:
+        if self.unsaved_bytes < self.save_bytes and self.unsaved_batches < _SAVE_BATCHES:
+            return False
+        return self.unsaved_bytes >= self.most_bytes or time.monotonic() - self.asked_at >= self.rest_seconds
 
     def _name_of(self, program: bytes) -> bytes:
         """Return the hash of a program, which is then on the disk."""

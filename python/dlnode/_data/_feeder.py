@@ -139,7 +139,8 @@ class Feeder:
 
     def open(self) -> None:
         """Continue the feed of the run."""
-        self.writer = Writer(self.run.path, self.layout, max(_blocks.LEAST_SAVE_BYTES, 2 * self.feed.state_bytes))
+        state_bytes = self.feed.state_bytes
+        self.writer = Writer(self.run.path, self.layout, max(_blocks.LEAST_SAVE_BYTES, 2 * state_bytes), state_bytes)
         self.position, self.saved_steps = self.writer.position, self.writer.saved_steps
         at = self.position
         for validates, reader in (False, self.training), (True, self.validation):

@@ -79,8 +79,9 @@ class Nodes:
         self._failure: tuple[int, str, int] | None = None  # as in Outcome
 
         state_bytes = 4 * sum(math.prod(slot.shape) for slot in form.slots)
-        wanted = min(_SAVES_PER_STATE * state_bytes, shutil.disk_usage(run.path).free // _SHARE_OF_DISK)
-        self.writer = _blocks.Writer(run.path, _blocks.Layout([], True, True), max(_blocks.LEAST_SAVE_BYTES, wanted))
+        room = shutil.disk_usage(run.path).free // _SHARE_OF_DISK
+        save_bytes = max(_blocks.LEAST_SAVE_BYTES, min(_SAVES_PER_STATE * state_bytes, room))
+        self.writer = _blocks.Writer(run.path, _blocks.Layout([], True, True), save_bytes, state_bytes, room)
         self.states = States(run.path, History(run.path), options.placement)
         self.states.find_base()
         self._hashing = ThreadPoolExecutor(_HASHING_THREADS)
