@@ -18,6 +18,7 @@ import torch
 from dlnode.torch import Cluster, _jobs, _nodes
 from dlnode.torch._runs import _finished, _replay
 from dlnode.torch._runs._journal import Head, Journal
+from dlnode.torch._runs._slots import Form
 from dlnode.torch._trace._steps import Step
 from loops import Eager, assert_same, batches, seed
 from processes import descendants, open_process
@@ -316,8 +317,10 @@ def test_a_call_that_is_not_the_pooled_one_of_785c273_follows_the_present_rules(
     assert run.exists()
 
 
-def test_a_call_of_release_785c273_resumes(tmp_path: Path, capsys: Any) -> None:
-    Script().interrupt(tmp_path, 1, 5)
+def test_a_call_of_release_785c273_resumes(tmp_path: Path, capsys: Any, monkeypatch: Any) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(Form, "is_old", True)  # so its batches have the hashes of that release
+        Script().interrupt(tmp_path, 1, 5)
     run = as_of_785c273(tmp_path)
     capsys.readouterr()
     Script().check(tmp_path)
