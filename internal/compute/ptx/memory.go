@@ -98,20 +98,22 @@ func (k *Kernel) Load(a Array, i Index, guard Value) Value {
 	depth, key := k.depthOf(l.base, guard), fmt.Sprint(l.name, l.suffix, l.operand(0), l.of, guard)
 	results := k.scopes[depth].known[key]
 	if results == nil {
+		source := k.append(depth, &line{operands: []Value{l.base, guard}, load: l})
 		for range l.of {
 			v := k.newRegister(a.Type, depth)
-			k.registers[v.reg].guard, results = guard, append(results, v)
+			k.registers[v.reg].source, results = source, append(results, v)
 		}
-		k.scopes[depth].known[key] = results
-		k.append(depth, &line{results: results, operands: []Value{l.base, guard}, load: l})
+		k.scopes[depth].known[key], source.results = results, results
 	}
 	return results[l.lane].As(a.Type)
 }
 
 // GuardOf returns the guard of the load that has given x, if one has.
 func (k *Kernel) GuardOf(x Value) (guard Value, ok bool) {
-	guard = k.registers[x.reg].guard
-	return guard, guard.k != nil
+	if source := k.registers[x.reg].source; source != nil {
+		return source.load.guard, true
+	}
+	return Value{}, false
 }
 
 // Store sets element i where the guard is true. The stores of a whole quad become one, at the place of the last.
@@ -156,47 +158,4 @@ const (
 func (k *Kernel) Accumulate(how Accumulation, a Array, i Index, x, guard Value) {
 	p, x := k.locate(a, i), k.inRegister(x)
 	k.effect(fmt.Sprintf("%sred.global.%s %s, %v", prefix(guard), how, p.operand(p.lane), x), x, p.base, guard)
-}
-
-// Share reserves n floats of shared memory, and returns the position of the first.
-func (k *Kernel) Share(n int) Index {
-	first := k.sharedBytes / 4
-	k.sharedBytes += (n + quad - 1) / quad * quad * 4
-	return At(first)
-}
-
-func (k *Kernel) locateShared(i Index) place {
-	base := k.define("mov.u32", S32, "tile", nil)
-	if len(i.terms) > 0 {
-		base = k.Int(i.Next(-i.offset).Times(4).Plus(Atom(base, 1<<16)))
-	}
-	return place{base: base, offset: 4 * i.offset}
-}
-
-func vector(values []Value) (suffix, operand string) {
-	if len(values) == 1 {
-		return ".f32", list(values)
-	}
-	return fmt.Sprintf(".v%d.f32", len(values)), "{" + list(values) + "}"
-}
-
-// LoadShared returns 1, 2 or 4 floats from an aligned position of shared memory.
-func (k *Kernel) LoadShared(i Index, n int) []Value {
-	p, results := k.locateShared(i), make([]Value, n)
-	for j := range results {
-		results[j] = k.newRegister(F32, k.depth())
-	}
-	suffix, operand := vector(results)
-	k.effect(fmt.Sprintf("ld.shared%s %s, %s", suffix, operand, p.operand(0)), p.base)
-	return results
-}
-
-// StoreShared writes 1, 2 or 4 floats to an aligned position of shared memory.
-func (k *Kernel) StoreShared(i Index, values ...Value) {
-	p, values := k.locateShared(i), slices.Clone(values)
-	for j, v := range values {
-		values[j] = k.inRegister(v)
-	}
-	suffix, operand := vector(values)
-	k.effect(fmt.Sprintf("st.shared%s %s, %s", suffix, p.operand(0), operand), append(values, p.base)...)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Header begins a module. Compute capability 8.0 is the first with a maximum that propagates NaN.
-const Header = ".version 7.0\n.target sm_80\n.address_size 64\n"
+const Header = ".version 7.0\n.target sm_80\n.address_size 64\n.extern .shared .align 16 .b8 tile[];\n"
 
 // MostParams is the number of parameters that fit into the 4 KiB of a launch.
 const MostParams = 512
@@ -40,7 +40,7 @@ type Kernel struct {
 type register struct {
 	typ      Type
 	depth    int       // of the scope that defines it
-	guard    Value     // of the load that defines it; the register is 0 where the guard is false
+	source   *line     // the load that defines it
 	division *division // of which it is the remainder
 }
 
@@ -286,9 +286,6 @@ func (k *Kernel) Text() string {
 		fmt.Fprintf(&b, ".minnctapersm %d\n", k.Resident)
 	}
 	fmt.Fprintf(&b, "{\n.reg .pred %%p<%d>;\n.reg .b32 %%r<%[1]d>;\n.reg .b64 %%d<%[1]d>;\n", len(k.registers))
-	if k.sharedBytes > 0 {
-		fmt.Fprintf(&b, ".shared .align 16 .b8 tile[%d];\n", k.sharedBytes)
-	}
 	for _, text := range texts {
 		if strings.HasSuffix(text, ":") {
 			b.WriteString(text + "\n")

@@ -46,6 +46,7 @@ const Entry = "k"
 type Launch struct {
 	Kernel          Kernel
 	Blocks, Threads int
+	SharedBytes     int // of a block
 	Args            []Address
 	After           []int // the earlier launches of its graph for which it waits
 }

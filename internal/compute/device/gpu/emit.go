@@ -45,7 +45,7 @@ func emit(g *group, options Tuning) {
 	default:
 		e.eachThread(t.task.threads, func(thread ptx.Index) { t.task.run(e, thread) })
 	}
-	g.code, g.threads = e.Text(), e.Threads()
+	g.code, g.threads, g.sharedBytes = e.Text(), e.Threads(), e.SharedBytes()
 }
 
 func (e *emitter) begin(blocks, threads int) {

@@ -46,6 +46,7 @@ func TestPlantedMistakesFailTheSuiteAndTheCheck(t *testing.T) {
 	t.Parallel()
 	for _, m := range []mistake{
 		{"a product lacks its barriers", "ld.shared", `bar\.sync 0;\n`, ""},
+		{"a product does not wait for its copies", "ld.shared", `cp\.async\.wait_group \d+`, "cp.async.wait_group 99"},
 		{"a maximum is a minimum", "", `max\.NaN`, "min.NaN"},
 		{"a reduction reads the wrong lane", "", `(shfl\.sync\.bfly\.b32 .*), 8, 31`, "$1, 4, 31"},
 		{"the checksum loses a part", "red.global.xor", `red\.global\.xor`, "red.global.or"},

@@ -34,6 +34,7 @@ type group struct {
 	code            string
 	kernel          int // the index of code in the plan
 	blocks, threads int
+	sharedBytes     int
 	args            []*tensor // roots
 	tile            Tile
 }

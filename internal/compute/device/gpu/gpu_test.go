@@ -71,7 +71,8 @@ func TestProductsMayEndWithinEachTile(t *testing.T) {
 	t.Parallel()
 	c := openCard(t)
 	for _, r := range gpu.DefaultRates() {
-		compare(t, c, gpu.Tuning{Rates: []gpu.Rate{r}}, reference.Products(r.Rows+4, r.Columns-4, 2*r.Terms+4))
+		tuning := gpu.Tuning{Rates: []gpu.Rate{r}}
+		compare(t, c, tuning, reference.Products(r.Rows+4, r.Columns-4, (r.Stages+1)*r.Terms+4))
 	}
 }
 

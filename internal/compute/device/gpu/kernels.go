@@ -116,6 +116,7 @@ func (s *fixed) record(k *ptx.Kernel, blocks int) (err error) {
 		return err
 	}
 	launch := card.Launch{Kernel: s.kernel[0].handle, Blocks: blocks, Threads: k.Threads()}
+	launch.SharedBytes = k.SharedBytes()
 	for _, b := range s.buffers {
 		launch.Args = append(launch.Args, card.Address(b.Address))
 	}

@@ -180,6 +180,7 @@ func longestTime(groups []instance) time.Duration {
 
 func (w *work) launch(g instance) card.Launch {
 	l := card.Launch{Kernel: w.kernels[g.kernel].handle, Blocks: g.blocks, Threads: g.threads}
+	l.SharedBytes = g.sharedBytes
 	for _, t := range g.args {
 		if t.counter != nil {
 			l.Args = append(l.Args, card.Address(g.in.bitsOf(t.counter)))

@@ -4,6 +4,7 @@
 //
 //   - An access that is misaligned or outside an allocation is an error, and so is an unknown instruction.
 //   - New memory and shared memory are filled with a pattern, and each NaN that arithmetic returns has all bits set.
+//   - An asynchronous copy spoils its target at once, and arrives only when its thread waits for it.
 //   - A thread runs alone from one barrier to the next. Threads and blocks run forward in one launch, and backward in
 //     the next. A graph runs each launch as late as its dependencies allow. So most races change a result.
 package emulator
@@ -18,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/compute/ptx"
 	"github.com/dlnode/dlnode/internal/sys/card"
 )
 
@@ -204,6 +206,9 @@ type thread struct {
 	device *Device
 	shared []byte
 	wrong  uint64 // the bits that its multiply-adds flip
+
+	copies  []pendingCopy
+	batches int // of copies, that it has ended
 }
 
 func (d *Device) launch(l card.Launch) error {
@@ -211,7 +216,7 @@ func (d *Device) launch(l card.Launch) error {
 	if k == nil {
 		return errors.New("a launch of a kernel that has been unloaded")
 	}
-	if len(l.Args) != k.params || l.Threads != k.threads || l.Blocks < 1 {
+	if len(l.Args) != k.params || l.Threads != k.threads || l.Blocks < 1 || l.SharedBytes > ptx.MostSharedBytes {
 		return fmt.Errorf("a launch of %d×%d threads with %d arguments", l.Blocks, l.Threads, len(l.Args))
 	}
 	d.isBackward = !d.isBackward
@@ -221,7 +226,7 @@ func (d *Device) launch(l card.Launch) error {
 		}
 		return i
 	}
-	threads, shared := make([]thread, l.Threads), make([]byte, k.sharedBytes)
+	threads, shared := make([]thread, l.Threads), make([]byte, l.SharedBytes)
 	for i := range threads {
 		threads[i] = thread{device: d, shared: shared, r: threads[0].r}
 		if i == 0 || k.hasBarriers { // otherwise a thread ends before the next begins
@@ -232,8 +237,9 @@ func (d *Device) launch(l card.Launch) error {
 		}
 	}
 	for block := range l.Blocks {
-		for i := range shared {
-			shared[i] = pattern
+		spoil(shared)
+		for i := range threads {
+			threads[i].copies = nil
 		}
 		for at := 0; at < len(k.code); {
 			for i := range threads {

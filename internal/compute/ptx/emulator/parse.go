@@ -19,13 +19,11 @@ const (
 	firstParam
 )
 
-const mostSharedBytes = 48 << 10
-
 type kernel struct {
-	params, threads, sharedBytes int
-	hasBarriers                  bool
-	initial                      []uint64 // the registers
-	code                         []instruction
+	params, threads int
+	hasBarriers     bool
+	initial         []uint64 // the registers
+	code            []instruction
 }
 
 // An instruction without a function for one thread is a barrier, or the end.
@@ -60,10 +58,6 @@ func parseKernel(text string) *kernel {
 		switch {
 		case strings.HasPrefix(line, ".maxntid"):
 			k.threads = between(line, " ", ",")
-		case strings.HasPrefix(line, ".shared"):
-			if k.sharedBytes = between(line, "[", "]"); k.sharedBytes > mostSharedBytes {
-				panic(invalid("%d bytes of shared memory", k.sharedBytes))
-			}
 		case strings.HasSuffix(line, ":"):
 			p.labels[strings.TrimSuffix(line, ":")] = len(k.code)
 		case line != "{" && line != "}" && !strings.HasPrefix(line, "."):
@@ -134,6 +128,8 @@ func (p *parser) instruction(line string) (in instruction) {
 		in.alone = p.access(parts, operands[len(operands)-1], p.slotsOf(operands[:len(operands)-1]))
 	case parts[0] == "st":
 		in.alone = p.access(parts, operands[0], p.slotsOf(operands[1:]))
+	case parts[0] == "cp":
+		in.alone = p.asyncCopy(parts[2], operands)
 	case parts[0] == "red":
 		in.alone = p.reduction(parts, operands[0], p.slot(operands[1]))
 	default:
@@ -162,10 +158,15 @@ func shuffle(slots []int) func([]thread) {
 	}
 }
 
+// address returns the slot of an address's register, and its offset.
+func (p *parser) address(operand string) (base int, offset uint64) {
+	register, _, _ := strings.Cut(operand[1:], "+")
+	return p.slot(register), uint64(between(operand, "+", "]"))
+}
+
 // access returns a load or a store. parts are those of its name.
 func (p *parser) access(parts []string, address string, slots []int) func(*thread) {
-	register, _, _ := strings.Cut(address[1:], "+")
-	base, offset := p.slot(register), uint64(between(address, "+", "]"))
+	base, offset := p.address(address)
 	element := parts[len(parts)-1]
 	size := between(element, element[:1], " ") / 8
 	isStore, isShared, isSigned := parts[0] == "st", slices.Contains(parts, "shared"), element == "s8"

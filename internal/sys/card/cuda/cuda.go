@@ -131,8 +131,11 @@ func (d *Device) Record(launches []card.Launch) (graph card.Graph, err error) {
 			after[j] = nodes[earlier]
 		}
 		params := &nodeParams{
-			kernel: l.Kernel, args: unsafe.SliceData(args),
+			kernel: l.Kernel, args: unsafe.SliceData(args), sharedBytes: uint32(l.SharedBytes),
 			grid: [3]uint32{uint32(l.Blocks), 1, 1}, block: [3]uint32{uint32(l.Threads), 1, 1},
+		}
+		if err := d.allowShared(l); err != nil {
+			return 0, err
 		}
 		var first *uintptr // the driver rejects a list without elements
 		if len(after) > 0 {
@@ -146,6 +149,15 @@ func (d *Device) Record(launches []card.Launch) (graph card.Graph, err error) {
 	}
 	err = d.call("cuGraphInstantiateWithFlags", uintptr(unsafe.Pointer(&graph)), template, 0)
 	return graph, err
+}
+
+// allowShared lets a kernel have more shared memory than it may by default.
+func (d *Device) allowShared(l card.Launch) error {
+	const defaultLimit, maxDynamicSharedSize = 48 << 10, 8 // CUfunction_attribute
+	if l.SharedBytes <= defaultLimit {
+		return nil
+	}
+	return d.call("cuFuncSetAttribute", uintptr(l.Kernel), maxDynamicSharedSize, uintptr(l.SharedBytes))
 }
 
 // Forget implements card.Device.

@@ -5,7 +5,7 @@ import (
 )
 
 // version changes with the messages. A child that was installed apart from dlnode may have another.
-const version = 1
+const version = 2
 
 const windowBytes = 64 << 20
 
