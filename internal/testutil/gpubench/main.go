@@ -3,7 +3,7 @@
 //	gpubench check NETWORK...      two steps on the card and on the CPU must end in the same state
 //	gpubench time NETWORK...       the time of a node's steps, and the time before the first
 //	gpubench profile NETWORK...    the time of each kernel
-//	gpubench rates                 measures the tiles of products, and prints gpu.DefaultRates as JSON
+//	gpubench rates NETWORK...      times their products with each tile, and prints gpu.DefaultRates as JSON
 //	gpubench kernels NETWORK       prints the launches; needs no card
 //
 // The networks are those of networks.py, as store_steps.py has traced them.
@@ -16,7 +16,6 @@ import (
 	"flag"
 	"log"
 	"os"
-	"slices"
 
 	"github.com/dlnode/dlnode/internal/compute/device/gpu"
 	"github.com/dlnode/dlnode/internal/sys/card"
@@ -41,8 +40,11 @@ func main() {
 
 func run(command string, names []string) error {
 	ctx := context.Background()
+	if len(names) == 0 {
+		names = networks
+	}
 	if command == "rates" {
-		return withCard(func(c card.Device) error { return measureRates(ctx, c) })
+		return measureRates(ctx, names)
 	}
 	do := map[string]func(context.Context, *network) error{
 		"check": check, "time": timeSteps, "profile": profile, "kernels": printKernels,
@@ -50,10 +52,11 @@ func run(command string, names []string) error {
 	if do == nil {
 		return errors.New("unknown command " + command)
 	}
-	if len(names) == 0 {
-		names = networks
-	}
-	for name := range slices.Values(names) {
+	return forEach(ctx, names, do)
+}
+
+func forEach(ctx context.Context, names []string, do func(context.Context, *network) error) error {
+	for _, name := range names {
 		n, err := openNetwork(ctx, name, *isWhole)
 		if err != nil {
 			return err

@@ -5,7 +5,7 @@
 #   programs    checks real processes and PyTorch programs
 #   steps       times the steps of the six networks beside PyTorch
 #   loops       times the user's loop, and torch.compile; both mostly wait for their tracers
-#   profile     measures the rates of the tiles, and the time of each kernel
+#   profile     measures the rates of the tiles, and with these the time of the steps and of each kernel
 #
 # The default is all but profile. It needs NVIDIA's driver, and Python 3.12 with PyTorch 2.11, torchvision and
 # pytest. The logs go to the directory RESULTS, by default ./results.
@@ -68,7 +68,9 @@ loops() {
 
 profile() {
 	logged rates gpubench rates
-	logged launches gpubench profile -rates "$work/rates.log"
+	tail -n 1 rates.log >rates.json
+	logged tuned gpubench time -rates rates.json
+	logged launches gpubench profile -rates rates.json
 }
 
 (($#)) || set -- kernels programs steps loops

@@ -24,7 +24,7 @@ for file in "${DLNODE_TEST_DATA:-/nonexistent}"/mnist/*.gz; do # without these, 
 done
 
 # The programs share most of their code, so one dictionary has to span them.
-tar -c -C "$stage" --exclude ./data . | xz -T1 --x86 --lzma2=preset=2,dict=192MiB >"$folder/programs.tar.xz"
+tar -c -C "$stage" --exclude ./data . | xz -T1 --x86 --lzma2=preset=4,nice=24,dict=192MiB >"$folder/programs.tar.xz"
 tar -c -C "$stage" data | xz -T0 -3 >"$folder/data.tar.xz"
 cp "$here/on_card.sh" "$folder"
 du -sh --si "$folder"

@@ -1,110 +1,148 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
+	"log"
+	"math"
 	"os"
+	"runtime"
+	"slices"
 	"sync"
 
-	"github.com/dlnode/dlnode/internal/compute/device"
+	"golang.org/x/sync/errgroup"
+	"gonum.org/v1/gonum/optimize"
+
 	"github.com/dlnode/dlnode/internal/compute/device/gpu"
-	"github.com/dlnode/dlnode/internal/compute/device/reference"
-	"github.com/dlnode/dlnode/internal/compute/program"
+	"github.com/dlnode/dlnode/internal/compute/ptx"
 	"github.com/dlnode/dlnode/internal/sys/card"
 )
 
-// The products with which a tile is timed have so many terms. The last two have 12 blocks for each multiprocessor.
-const longTerms, shortTerms, manyBlocks = 2048, 128, 12
-
-// measureRates times three products with each tile: one block for each multiprocessor, many blocks, and many short
-// ones.
-func measureRates(ctx context.Context, c card.Device) error {
-	rates := gpu.DefaultRates()
-	recorded := &recorder{Device: c}
-	trials := make([]trial, len(rates))
-	errs := make([]error, len(rates))
-	var compilers sync.WaitGroup
-	for i, r := range rates {
-		trials[i].device = gpu.New(recorded, gpu.Options{Tuning: gpu.Tuning{Rates: []gpu.Rate{r}}})
-		compilers.Go(func() { errs[i] = trials[i].compile(ctx, r.Tile) })
-	}
-	compilers.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	for i := range rates {
-		times, err := trials[i].run(ctx, recorded)
-		if err != nil {
-			return err
-		}
-		r := &rates[i]
-		r.Shared = (times[1] - times[2]) / (manyBlocks * (longTerms - shortTerms))
-		r.Fixed = max(0, times[2]/(manyBlocks*r.Shared)-shortTerms)
-		r.Alone = times[0] / (longTerms + r.Fixed)
-	}
-	return json.NewEncoder(os.Stdout).Encode(rates)
-}
-
+// A trial is a product of a network with one tile.
 type trial struct {
-	device *gpu.Device
-	graph  device.Graph
-	plan   device.Plan
+	gpu.Launch
+	text     string
+	recorded card.Launch
+	time     float64 // in nanoseconds
 }
 
-func (t *trial) compile(ctx context.Context, tile gpu.Tile) (err error) {
-	const down, across = 11, 12 // whose product is gpu.Multiprocessors
-	for _, size := range [][3]int{
-		{down, across, longTerms}, {3 * down, 4 * across, longTerms}, {3 * down, 4 * across, shortTerms},
-	} {
-		var b program.Builder
-		x := b.Input(program.Float32.Of(size[0]*tile.Rows, size[2]))
-		y := b.Input(program.Float32.Of(size[2], size[1]*tile.Columns))
-		axes := &program.DotAxes{LeftSum: []int{1}, RightSum: []int{0}}
-		f, err := b.Function(b.Op(program.Op{Code: program.Dot, Args: []program.Value{x, y}, Dot: axes}))
-		if err != nil {
-			return err
-		}
-		var args []device.Value
-		for _, shape := range f.Inputs {
-			args = append(args, t.graph.Load(t.graph.Place(device.Array{Shape: shape, Copies: 1})))
-		}
-		product := t.graph.Call(1, f, args...)[0]
-		t.graph.Store(t.graph.Place(t.graph.Values[product]), product)
-	}
-	t.plan, err = t.device.Compile(ctx, &t.graph, nil)
-	return err
-}
-
-// run returns the nanoseconds of each product. Its operands are random, since zeros would let the card run faster.
-func (t *trial) run(ctx context.Context, c *recorder) (times []float64, err error) {
-	var places []device.Buffer
-	for i, a := range t.graph.Places {
-		b, err := t.device.Alloc(a.Size())
-		if err != nil {
-			return nil, err
-		}
-		defer t.device.Free(b)
-		row := reference.Uniform(program.Float32.Of(1<<18), uint64(i)).Data
-		for at := 0; at < b.Bytes; at += len(row) {
-			t.device.Write(b.Slice(at, b.Bytes-at), row[:min(len(row), b.Bytes-at)])
-		}
-		places = append(places, b)
-	}
-	work, err := t.plan.Bind(places)
+// trialsOf returns a trial for each size of the network's products, and each tile that may be the best for it. usual
+// has the launches of its passes.
+func trialsOf(n *network, rates []gpu.Rate, usual []card.Launch) (trials []trial, err error) {
+	const fewest, most = 3e6, 5e10 // operations; other products tell nothing more
+	const mostExcess = 1.8         // of a tile's estimate over that of the best
+	graphs, err := n.graphs()
 	if err != nil {
 		return nil, err
 	}
-	defer work.Close()
-	if err := errors.Join(work.Run(ctx, 0), t.device.Wait()); err != nil {
-		return nil, err
+	var mutex sync.Mutex
+	var compilers errgroup.Group
+	compilers.SetLimit(runtime.GOMAXPROCS(0))
+	for _, r := range rates {
+		compilers.Go(func() error {
+			code, err := gpu.Compile(graphs[0], gpu.Tuning{Rates: []gpu.Rate{r}})
+			if err != nil {
+				return err
+			}
+			mutex.Lock()
+			defer mutex.Unlock()
+			isSeen := map[gpu.Problem]bool{}
+			for i, l := range code.Launches() {
+				p := l.Problem
+				beats := func(other gpu.Rate) bool { return mostExcess*other.Time(p) < r.Time(p) }
+				isUseful := fewest < p.Operations() && p.Operations() < most
+				if isUseful && !isSeen[p] && !slices.ContainsFunc(rates, beats) {
+					trials = append(trials, trial{Launch: l, text: code.Kernels[l.Kernel], recorded: usual[i]})
+				}
+				isSeen[p] = true
+			}
+			return nil
+		})
 	}
-	for _, l := range c.graphs[len(c.graphs)-1] {
-		took, err := timeLaunch(c.Device, l)
-		if err != nil {
-			return nil, err
+	return trials, compilers.Wait()
+}
+
+// timeTiles returns the trials of a network with their times.
+func timeTiles(ctx context.Context, n *network, rates []gpu.Rate) (trials []trial, err error) {
+	err = afterOneStep(ctx, n, func(c card.Device, graphs [][]card.Launch) error {
+		passes := slices.MaxFunc(graphs, func(a, b []card.Launch) int { return cmp.Compare(len(a), len(b)) })
+		if trials, err = trialsOf(n, rates, passes); err != nil {
+			return err
 		}
-		times = append(times, float64(took))
+		var compilers errgroup.Group
+		compilers.SetLimit(runtime.GOMAXPROCS(0))
+		for i := range trials {
+			compilers.Go(func() (err error) {
+				t := &trials[i]
+				t.recorded.Blocks, t.recorded.Threads, t.recorded.SharedBytes = t.Blocks, t.Threads, t.SharedBytes
+				t.recorded.Kernel, err = c.Load(ptx.Module(t.text))
+				return err
+			})
+		}
+		if err := compilers.Wait(); err != nil {
+			return err
+		}
+		for i, t := range trials {
+			took, err := timeLaunch(c, t.recorded)
+			if err != nil {
+				return err
+			}
+			trials[i].time = float64(took)
+			log.Println(n.name, t.Problem, t.Tile, took.Nanoseconds(), t.Bytes)
+		}
+		return nil
+	})
+	return trials, err
+}
+
+// All tiles have these costs in common, so their rates leave them out.
+const launchNanoseconds, bytesPerNanosecond = 2000, 4000
+
+// fit returns the rate whose estimates are nearest to the trials of its tile. What these leave open stays as it is.
+func fit(present gpu.Rate, trials []trial) (gpu.Rate, error) {
+	const inertia = 0.01 // the weight of the present rate, beside that of a trial
+	scaled := func(logs []float64) gpu.Rate {
+		r := present
+		r.Latency *= math.Exp(logs[0])
+		r.Work *= math.Exp(logs[1])
+		r.Fixed *= math.Exp(logs[2])
+		return r
 	}
-	return times, nil
+	loss := func(logs []float64) (sum float64) {
+		for _, t := range trials {
+			if t.Tile == present.Tile {
+				traffic := float64(t.Bytes) / bytesPerNanosecond
+				estimate := launchNanoseconds + math.Hypot(scaled(logs).Time(t.Problem), traffic)
+				sum += math.Pow(math.Log(estimate/t.time), 2)
+			}
+		}
+		for _, x := range logs {
+			sum += float64(inertia * x * x)
+		}
+		return sum
+	}
+	best, err := optimize.Minimize(optimize.Problem{Func: loss}, make([]float64, 3), nil, nil)
+	if err != nil {
+		return present, err
+	}
+	return scaled(best.X), nil
+}
+
+// measureRates logs the time of each trial, and prints the rates that fit them.
+func measureRates(ctx context.Context, names []string) error {
+	rates := gpu.DefaultRates()
+	var trials []trial
+	err := forEach(ctx, names, func(ctx context.Context, n *network) error {
+		own, err := timeTiles(ctx, n, rates)
+		trials = append(trials, own...)
+		return err
+	})
+	for i := 0; i < len(rates) && err == nil; i++ {
+		rates[i], err = fit(rates[i], trials)
+	}
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(rates)
 }
