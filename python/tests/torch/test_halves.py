@@ -1,12 +1,15 @@
 """Tensors of bfloat16 and float16 keep their types. Arithmetic is in float32, and each write rounds."""
 
+import gc
 import math
 from pathlib import Path
 from typing import Any
 
 import pytest
 import torch
+from dlnode._patching import without_collections
 from dlnode.torch import Cluster
+from dlnode.torch._trace import _halves
 from loops import Eager, assert_same, batches, seed
 from safetensors import safe_open
 from test_frozen import Adapted, texts
@@ -52,6 +55,16 @@ def test_a_frozen_base_gives_the_bits_of_its_values_in_float32(tmp_path: Path) -
         with safe_open(next(tmp_path.glob("fit-*/start.safetensors")), "pt") as file:
             assert [file.get_slice(name).get_dtype() for name in file.keys()].count("BF16") == 1
     assert_same(program(Eager(), torch.float32), wanted)
+
+
+def test_a_trace_frees_the_copy_of_a_weight_after_its_operation() -> None:
+    """The copies of a large base in float32 would need four times its memory."""
+    weight = torch.ones(7, 11, dtype=torch.bfloat16)
+    with without_collections():
+        with _halves.as_storage():
+            assert (torch.ones(2, 7) @ weight).dtype == torch.float32
+        alive = [x.dtype for x in gc.get_objects() if type(x) is torch.Tensor and x.shape == weight.shape]
+    assert alive == [torch.bfloat16]
 
 
 @pytest.mark.parametrize("dtype", HALVES)

@@ -58,11 +58,7 @@ class Halves:
         signature = _private.signature(op)
         given = tensors_in([*args, *kwargs.values()])
         copies = {id(x): torch.ops.aten.to(x, torch.float32) for x in _halves_in(given)}
-
-        def widened(arg: Any) -> Any:
-            return type(arg)(map(widened, arg)) if type(arg) in (list, tuple) else copies.get(id(arg), arg)
-
-        result = op(*widened(args), **{name: widened(arg) for name, arg in kwargs.items()})
+        result = op(*_replaced(args, copies), **{name: _replaced(arg, copies) for name, arg in kwargs.items()})
         outs = [kwargs[name] for name in signature.outs] or list(args[: signature.is_in_place])
         has_statistics = signature.name in _BATCH_NORMS and isinstance(args[_STATISTICS.start], Tensor)
         statistics = args[_STATISTICS] if has_statistics and args[_IS_TRAINING] else ()
@@ -74,6 +70,13 @@ class Halves:
         if is_gradient and isinstance(result, Tensor) and result.is_floating_point():
             return torch.ops.aten.to(result, _halves_in(given)[0].dtype)
         return result
+
+
+def _replaced(arg: Any, copies: dict[int, Tensor]) -> Any:
+    """As a closure, this would refer to itself. A trace pauses the garbage collector, so all copies would add up."""
+    if type(arg) in (list, tuple):
+        return type(arg)(_replaced(item, copies) for item in arg)
+    return copies.get(id(arg), arg)
 
 
 def _halves_in(args: Any) -> list[Tensor]:
