@@ -4,6 +4,7 @@ import collections
 import enum
 import functools
 import hashlib
+import itertools
 import operator
 import types
 from collections.abc import Callable, Iterable
@@ -18,6 +19,7 @@ from dlnode.torch._trace._reach import (
     ABSENT,
     MOST_ITEMS,
     Contents,
+    Holder,
     Place,
     Snapshot,
     checksum,
@@ -60,8 +62,10 @@ class Watch:
 
         changing = {place.path for place in self.numbers}
         self._fixed = [place for place in places if place.path not in changing and place.is_assignable]
+        by_tensors = [holder for holder in self._whole if _is_keyed_by_tensors(holder, changing)]
+        self._items, apart = _Items(by_tensors), {id(holder.container) for holder in by_tensors}
         by_reader = collections.defaultdict(list)
-        for place in self._fixed:
+        for place in (place for place in self._fixed if id(place.container) not in apart):
             by_reader[_reader_of(place)].append(place)
         self._others = by_reader.pop(None, [])
         self._groups = [_Group(read, group) for read, group in by_reader.items() if read]
@@ -86,6 +90,7 @@ class Watch:
             return (
                 list(map(len, self._sized)) == self._lengths  # so each index is valid
                 and all(map(_Group.is_current, self._groups))
+                and self._items.is_current()
                 and all(place.get() is place.value for place in self._others)
             )
 
@@ -157,6 +162,26 @@ class _Group:
 
     def is_current(self) -> bool:
         return all(map(operator.is_, map(self.read, self.owners, self.keys), self.values))
+
+
+class _Items:
+    """All items of some dictionaries, such as the state of an optimizer. Python is slow to hash a tensor."""
+
+    def __init__(self, holders: list[Holder]) -> None:
+        self.dictionaries = [holder.container for holder in holders]
+        self.parts = [part for holder in holders for place in holder.places for part in (place.key, place.value)]
+
+    def is_current(self) -> bool:
+        """The dictionaries must have their lengths."""
+        items = itertools.chain.from_iterable(map(dict.items, self.dictionaries))
+        return all(map(operator.is_, itertools.chain.from_iterable(items), self.parts))
+
+
+def _is_keyed_by_tensors(holder: Holder, changing: set[str]) -> bool:
+    """Report so only for a dictionary of which no item may change."""
+    is_plain = type(holder.container) in (dict, collections.defaultdict)
+    are_fixed = (isinstance(place.key, torch.Tensor) and place.path not in changing for place in holder.places)
+    return is_plain and 0 < len(holder.places) == holder.length and all(are_fixed)
 
 
 def _reader_of(place: Place) -> Callable[[Any, Any], Any] | None:
