@@ -1,6 +1,6 @@
 """Lets signal handlers and other threads use the model only at times when a call can give it a true state."""
 
-import _signal  # type: ignore[import-not-found]
+import _signal
 import contextlib
 import signal
 import sys
