@@ -354,6 +354,25 @@ def test_short_updates_do_not_outrun_the_correction_of_adam(is_traced: bool) -> 
     np.testing.assert_allclose(flat(model.weights), flat([weight]), rtol=0.015)
 
 
+@pytest.mark.long
+def test_steps_that_overshoot_lower_the_factor_also_in_the_next_fit() -> None:
+    """The rate is stable on this parabola, but each update with the whole factor would multiply the weight by -2.6."""
+    layer = layers.Dense(1, use_bias=False, kernel_initializer="ones")
+    model = stack((1,), layer, optimizer=optimizers.SGD(0.6), loss=own_mse)
+    ones = np.ones((12 * MACHINES * BATCH, 1), "float32")
+
+    def train(*epochs: int) -> Any:
+        layer.kernel.assign([[1.0]])
+        model.optimizer.iterations.assign(3000)  # the warm-up is over
+        for count in epochs:
+            fit(model, ones, 0 * ones, BATCH, count, **FAST_LINK)
+        return flat(model.weights)
+
+    at_once = train(2)
+    assert abs(at_once) < 1e-3
+    assert train(1, 1) == at_once
+
+
 class Carried(layers.Layer):  # type: ignore[misc]
     def build(self, shape: Any) -> None:
         self.recent = self.add_weight((shape[-1], shape[-1]), "ones", trainable=False, name="recent")

@@ -8,6 +8,7 @@
     _logbook                  what the live page shows as one run
     _states, _history         the state after any step, recomputed; the epochs that such a state lacks
     _pooling, _gain           what machines= changes; whether several machines will gain little
+    _stability                when machines= lowers its factor of the learning rate
     _probe, _plans            one step of a tensor program; how the nodes divide its batch
     _process, _child          the commands of the program; its process
 """

@@ -200,6 +200,24 @@ OPTIMIZERS: dict[str, tuple[Any, float]] = {
 }
 
 
+class Limit:
+    """That of the factor of the rate. The models are so small that the sample is the whole gradient."""
+
+    def __init__(self) -> None:
+        self.value, self.usual, self.recent = math.inf, 0.0, torch.zeros(())
+
+    def follow(self, gradient: Tensor, updates: float, factor: float) -> None:
+        square = float(gradient.square().sum())
+        self.usual = self.usual or square
+        against = -float((gradient * self.recent).sum() / self.recent.norm()) if self.recent.any() else 0
+        if updates >= 10 and (excess := against / math.sqrt(self.usual)) > 1:
+            self.value = max(1, min(self.value, factor) / min(excess, 2))
+        else:
+            self.value *= 1.002
+        self.usual = 0.9 * self.usual + 0.1 * min(square, 4 * self.usual)
+        self.recent = 0.9 * self.recent + gradient
+
+
 class Loop:
     """A model with a head for each of two tasks."""
 
@@ -211,6 +229,7 @@ class Loop:
         self.optimizer = build(self.model.parameters())
         self.group = self.optimizer.param_groups[0]
         self.group["pooled_batches"] = done
+        self.limit = Limit()
 
     def loss(self, batch: Any) -> Tensor:
         x, y, task = batch
@@ -267,7 +286,9 @@ class Loop:
         group, own = self.group, dict(self.group)
         factor, warmup = (machines, 250) if type(self.optimizer) is optim.SGD else (math.sqrt(machines), 50)
         updates = (group["pooled_batches"] + (count - 1) / 2) / machines
-        group["lr"] *= 1 + (factor - 1) * min(1, (updates + 0.5) / warmup)
+        factor = 1 + (factor - 1) * min(1, (updates + 0.5) / warmup)
+        group["lr"] *= min(factor, self.limit.value)
+        self.limit.follow(torch.cat([weight.grad.flatten() for weight in group["params"]]), updates, factor)
         group["weight_decay"] *= machines**self.decay_power * count / machines
         if is_adam := isinstance(self.optimizer, optim.Adam):
             self._set_beta_2(max(group["betas"][1] ** machines, 0.95))

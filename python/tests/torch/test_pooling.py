@@ -1,5 +1,6 @@
 """`machines=` follows its rules for each kind of variable, or refuses."""
 
+import copy
 import os
 import random
 from typing import Any
@@ -8,7 +9,7 @@ import pytest
 import torch
 from dlnode.torch import Cluster, TranslationError
 from loops import assert_same, batches, seed, trainer
-from pooled_loops import CLASSES, OPTIMIZERS, PARTS, SAMPLES, WIDTH, Loop
+from pooled_loops import CLASSES, OPTIMIZERS, PARTS, SAMPLES, WIDTH, Limit, Loop
 from torch import nn, optim
 from torch.nn import functional
 
@@ -75,6 +76,52 @@ def test_hooks_of_an_optimizer_see_and_change_its_own_settings() -> None:
     with many(4) as cluster:
         list(cluster.train(own.step, batches(10)))
     assert own.optimizer.param_groups[0]["lr"] == pytest.approx(0.1 * 0.9**10)
+
+
+class Valley:
+    """A parabola on which the rate is stable, but not twice the rate. The warm-up is over."""
+
+    RATE, START = 1.2, (1.0, -2.0)
+
+    def __init__(self) -> None:
+        self.weight = nn.Parameter(torch.tensor(self.START))
+        self.optimizer = optim.SGD([{"params": [self.weight], "pooled_batches": 10_000}], self.RATE)
+
+    def loss(self, x: Any) -> Any:
+        self.optimizer.zero_grad()
+        loss = (self.weight - x).square().sum() / 2
+        loss.backward()
+        return loss.detach()
+
+    def step(self, x: Any) -> None:
+        self.loss(x)
+        self.optimizer.step()
+
+    def step_with_closure(self, x: Any) -> None:
+        self.optimizer.step(lambda: self.loss(x))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("step", ["step", "step_with_closure"])
+def test_steps_that_overshoot_lower_the_factor(step: str) -> None:
+    """A second optimizer continues from the state_dict of the first."""
+    seed()
+    data, first, second = torch.randn(24, 4, 2) / 100, Valley(), Valley()
+    wanted, limit = torch.tensor(Valley.START), Limit()
+    for update in data:
+        gradient = wanted - update.mean(0)
+        wanted = wanted - Valley.RATE * min(4, limit.value) * gradient
+        limit.follow(gradient, 2500, 4)
+    assert wanted.norm() < 0.1, "with the factor 4, each update would multiply it by 3.8"
+
+    with many(4) as cluster:
+        list(cluster.train(getattr(first, step), data[:3].flatten(0, 1)))
+        second.weight.data.copy_(first.weight)
+        second.optimizer.load_state_dict(copy.deepcopy(first.optimizer.state_dict()))
+        list(cluster.train(getattr(second, step), data[3:].flatten(0, 1)))
+    torch.testing.assert_close(second.weight.data, wanted, rtol=0, atol=1e-3)
+    assert second.optimizer.param_groups[0]["pooled_stability"][0].item() == pytest.approx(limit.value, rel=1e-3)
+    assert second.optimizer.param_groups[0]["lr"] == Valley.RATE
 
 
 class Refused:

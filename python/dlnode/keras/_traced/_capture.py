@@ -1,6 +1,7 @@
 """The function `capture`, which traces the steps of a model for some batch sizes."""
 
 import contextlib
+import copy
 import importlib
 from collections.abc import Iterable, Sequence
 from typing import Any, cast
@@ -16,7 +17,7 @@ from dlnode._refusals import Refusals, TranslationError, require
 from dlnode._run._pooling import Pooling
 from dlnode.keras._objects import runs_eagerly
 from dlnode.keras._private import all_layers
-from dlnode.keras._traced import _effects, _lower
+from dlnode.keras._traced import _effects, _lower, _rate_limits
 from dlnode.keras._traced._lower import Lowered
 from dlnode.keras._traced._origins import Origins
 from dlnode.keras._traced._pooled import pooled
@@ -117,6 +118,7 @@ class Captured:
         is_mixed_precision: Whether float32 has replaced a type of 16 bits.
         is_eager: Whether Keras would run the model's Python code in each step, and so see changed attributes.
         stated_bounds: The origins of the loops whose bound could not be derived, and is STATED_BOUND.
+        memories: The variable of each optimizer in which pooled steps limit the factor of its rate.
     """
 
     def __init__(self, tracer: Tracer, steps: list[Lowered], seed: int) -> None:
@@ -135,10 +137,21 @@ class Captured:
         for constant in self.constants.values():
             self.state.add("weight", constant)
 
+        self.memories: dict[Any, Any] = {}
         self.file = self.encode(steps)
         self.is_mixed_precision = any(step.is_mixed_precision for step in steps)
         self.is_eager = runs_eagerly(model)
         self.stated_bounds = list(dict.fromkeys(origin for step in steps for origin in step.stated_bounds))
+
+    def with_memories(self) -> Captured:
+        """Return a copy whose state ends with the memories. Its file has no steps."""
+        tracer, extended = self.tracer, copy.copy(self)
+        extended.state = self.state.copy()
+        extended.memories = {optimizer: _rate_limits.memory_of(optimizer) for optimizer in tracer.origins.optimizers}
+        for memory in extended.memories.values():
+            extended.state.add("optimizer", tracer.backend.identity(memory))
+        extended.file = extended.encode([])
+        return extended
 
     def tensors(self, batch: Batch) -> list[Any]:
         """Return the arrays of a batch in the order and the types in which a step takes them."""
@@ -149,7 +162,7 @@ class Captured:
         tracer = self.tracer
         step = tracer.step(kind, batch, size_of(_arrays(batch)))
         if pooling:
-            step.watch = lambda: pooled(tracer.backend, tracer.model, pooling)
+            step.watch = lambda: pooled(tracer.backend, tracer.model, pooling, self.memories)
         return self.encode([tracer.lower(step)])
 
     def encode(self, steps: list[Lowered]) -> bytes:

@@ -120,15 +120,20 @@ class Tracing(TracedModel):
         if not (self.pooling and run.has_work and run.converter != _versions.converter()):
             return False
         older = copy.copy(self)
-        older.pooling, older.steps = Pooling(self.pooling.batches, is_guessing=True), {}
+        older.pool_by_guesses(self.pooling.batches)
         if is_same := _resuming.has_same_steps(older, file, run, directory / "older"):
             self.guessing_runs |= {run.path}
         return is_same
 
+    def pool_by_guesses(self, batches: int) -> None:
+        """Follow the rules of numerics 14, whose factor of the rate has no limit."""
+        self.pooling = Pooling(batches, is_guessing=True)
+        self._use(self.own)
+
     def resume(self, run: Run) -> None:
         """Take the steps and the columns of the stored job. The first fed batches may have other shapes now."""
         if self.pooling and run.path in self.guessing_runs:
-            self.pooling = Pooling(self.pooling.batches, is_guessing=True)
+            self.pool_by_guesses(self.pooling.batches)
         job = _job_file.read(run.path / "job.yaml")
         steps = from_text(job["program"]["steps"])["steps"]
         if steps != list(self.steps.values()):

@@ -25,9 +25,9 @@ from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import Batch, in_float32, rows
 from dlnode.keras._data._source import SEVERAL_SHAPES, Source
-from dlnode.keras._traced import _obstacles
+from dlnode.keras._traced import _obstacles, _rate_limits
 from dlnode.keras._traced._batches import for_step
-from dlnode.keras._traced._capture import capture
+from dlnode.keras._traced._capture import Captured, capture
 from dlnode.keras._traced._eager import EagerSteps
 from dlnode.keras._traced._front import Front, find_front
 from dlnode.keras._traced._logs import Logs, Shape, shape_of
@@ -85,8 +85,9 @@ class TracedModel(Converted):
         """Trace the steps for whole batches."""
         test = self.examples.get("test")
         sizes = [self.example.size], [test.size] if test else []
-        self.captured = capture(self.model, self.example, *sizes, test, self._seed(), self.front, follows_kernels)
-        self.file = json.loads(self.captured.file)
+        self.own = capture(self.model, self.example, *sizes, test, self._seed(), self.front, follows_kernels)
+        self.own_file = json.loads(self.own.file)  # as `own`, it has nothing of machines=
+        self.captured, self.file = self.own, self.own_file
         self.steps = {(step["kind"], step["batch_size"]): step for step in self.file["steps"]}  # of the job
         self.further = Programs()  # that fed batches bring; empty for a form whose step the job has
         state = self.captured.state
@@ -141,9 +142,9 @@ class TracedModel(Converted):
 
     def _changed(self) -> set[str]:
         """Return the names of the variables that a step may change."""
-        outputs = [step["function"]["outputs"] for step in self.file["steps"]]
-        entries = enumerate(self.captured.state.entries)
-        return {entry.name for i, entry in entries if any(values[i] != i for values in outputs)}
+        outputs = [step["function"]["outputs"] for step in self.own_file["steps"]]
+        entries, own = enumerate(self.captured.state.entries), len(self.own.state.entries)
+        return {entry.name for i, entry in entries if i >= own or any(values[i] != i for values in outputs)}
 
     @property
     def hides_optimizer(self) -> bool:
@@ -158,8 +159,12 @@ class TracedModel(Converted):
 
     def pool(self, machines: int) -> None:
         super().pool(machines)
-        if self.pooling:  # a test step has no optimizer, and so stays the same
-            self.steps = {(kind, size): step for (kind, size), step in self.steps.items() if kind == "test"}
+        if self.pooling:
+            self._use(self.own.with_memories())
+
+    def _use(self, captured: Captured) -> None:
+        """Take another state, for which all steps must be traced again."""
+        self.captured, self.file, self.steps = captured, json.loads(captured.file), {}
 
     def expect_sizes(self, training: set[int], validation: set[int]) -> None:
         """Give the job the steps for some batch sizes, and no others."""
@@ -281,6 +286,7 @@ class TracedModel(Converted):
     def load_others(self, checkpoint: Path, tensors: dict[str, Tensor], run: Run, watch: Watch) -> None:
         """The tensors include the step of each optimizer."""
         self.load(checkpoint / "state.safetensors", tensors, watch)
+        _rate_limits.note_loaded(self.captured.memories)
 
     # The logs
 

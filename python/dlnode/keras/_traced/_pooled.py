@@ -8,7 +8,9 @@ its counter. The nodes have the rules for all other variables.
 """
 
 import contextlib
-from collections.abc import Callable, Iterator
+import functools
+import math
+from collections.abc import Callable, Iterator, Mapping
 from numbers import Real
 from typing import Any
 
@@ -17,10 +19,11 @@ from keras import ops
 
 from dlnode._graph._functions import POOL_SCOPE
 from dlnode._refusals import require
+from dlnode._run import _stability
 from dlnode._run._pooling import Pooling
 from dlnode.keras._objects import describe
 from dlnode.keras._pooling import is_sgd, settings
-from dlnode.keras._private import all_layers
+from dlnode.keras._private import all_layers, applied_optimizers
 from dlnode.keras._traced import _private
 from dlnode.keras._traced._step import Backend, Logs
 
@@ -28,9 +31,9 @@ _REMEDY = "Remove machines="
 
 
 @contextlib.contextmanager
-def pooled(backend: Backend, model: Any, pooling: Pooling) -> Iterator[Logs]:
-    """Surround the call of a step, as Step.watch does."""
-    updates, base = _Updates(backend, pooling), _private.BaseOptimizer
+def pooled(backend: Backend, model: Any, pooling: Pooling, memories: Mapping[Any, Any]) -> Iterator[Logs]:
+    """Surround the call of a step, as Step.watch does. `memories` is as in Captured."""
+    updates, base = _Updates(backend, pooling, memories), _private.BaseOptimizer
     with contextlib.ExitStack() as stack:
         for layer in all_layers(model):
             cause = f"{describe(layer)}: its state passes from batch to batch, so they cannot be pooled"
@@ -80,27 +83,28 @@ def _rescale(moments: list[Any], old: tuple[float, Any], new: tuple[float, Any])
 class _Updates:
     """Stands before all optimizers during one trace of a step."""
 
-    def __init__(self, backend: Backend, pooling: Pooling) -> None:
-        self.backend, self.pooling = backend, pooling
+    def __init__(self, backend: Backend, pooling: Pooling, memories: Mapping[Any, Any]) -> None:
+        self.backend, self.pooling, self.memories = backend, pooling, memories
         self.top = backend.context()
         self.batches: Any = None  # of the update, while an optimizer runs, which may call others
+        self.limit: Any = None  # of the factor of the rate, likewise; the runs of numerics 14 have none
         self.running: list[Any] = []  # the optimizers within `apply`
         self.is_decaying = False  # whether one of them is applying its weight decay
 
     def apply(self, original: Callable[..., Any], optimizer: Any, grads: Any, trainable_variables: Any = None) -> Any:
         if optimizer in self.running:  # a subclass calls its base
             return original(optimizer, grads, trainable_variables)
-        with self._pooling(grads) as means, self._adapted(optimizer):
+        with self._pooling(optimizer, grads) as means, self._adapted(optimizer):
             return original(optimizer, means, trainable_variables)
 
     def stateless_apply(
         self, original: Any, optimizer: Any, optimizer_variables: Any, grads: Any, *rest: Any, **named: Any
     ) -> Any:
-        with self._pooling(grads) as means:
+        with self._pooling(optimizer, grads) as means:
             return original(optimizer, optimizer_variables, means, *rest, **named)
 
     @contextlib.contextmanager
-    def _pooling(self, gradients: Any) -> Iterator[Any]:
+    def _pooling(self, optimizer: Any, gradients: Any) -> Iterator[Any]:
         """Yield the means of some gradients, unless they are means already.
 
         The last update of an epoch may have fewer batches. It has the same divisor, so that each keeps its weight.
@@ -116,10 +120,28 @@ class _Updates:
             # The count is last, so that it does not shift the gradients, whose quantization depends on their places.
             *totals, self.batches = self.backend.barrier([*terms, ops.ones((), "float32")])
         sums = iter(totals)
+        if optimizer in self.memories:
+            self.limit = self._limit(optimizer, totals)
         try:
             yield [None if g is None else ops.cast(next(sums) * (1 / self.pooling.batches), g.dtype) for g in dense]
         finally:
-            self.batches = None
+            self.batches = self.limit = None
+
+    def _limit(self, optimizer: Any, gradients: list[Any]) -> Any:
+        """Return that of this update, and let some gradients decide that of the next."""
+        memory, batches = ops.convert_to_tensor(self.memories[optimizer]), self.pooling.batches
+        limit = _stability.limit(ops, memory, batches)
+        if strides := _stability.strides([math.prod(gradient.shape) for gradient in gradients]):
+            sample = ops.concatenate([ops.reshape(gradients[i], (-1,))[::stride] for i, stride in strides.items()])
+            applied = applied_optimizers(optimizer)
+            done = ops.floor_divide(applied[0].iterations, batches)
+            factor = functools.reduce(ops.maximum, (self._factor(one, done) for one in applied))
+            self.memories[optimizer].assign(_stability.remembered(ops, memory, sample, done, factor, batches))
+        return limit
+
+    def _factor(self, optimizer: Any, done: Any) -> Any:
+        """Return the factor of the rate after some updates, without the limit."""
+        return self.pooling.warmed_factor(ops.cast(done, "float32") + 1, is_sgd(optimizer), ops.minimum)
 
     @contextlib.contextmanager
     def _adapted(self, optimizer: Any) -> Iterator[None]:
@@ -167,6 +189,6 @@ class _Updates:
             return original(optimizer)
         with _changed(self, running=[]):  # a function of the user may read `iterations`
             rate = ops.cast(original(optimizer), "float32")
-        updates = ops.cast(optimizer.iterations, "float32") + 1
-        rate = rate * self.pooling.warmed_factor(updates, is_sgd(optimizer), ops.minimum)
+        factor = self._factor(optimizer, optimizer.iterations)
+        rate = rate * (factor if self.limit is None else ops.minimum(factor, self.limit))
         return rate * (self.batches / self.pooling.batches) if self.is_decaying else rate

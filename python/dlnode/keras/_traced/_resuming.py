@@ -48,7 +48,7 @@ def _arguments(t: TracedModel, job: Json, sizing: Sizing, step: int) -> Json:
     arrays = job["data"]["arrays"]
     arguments = {
         **{name: job.get(name) for name in _FIELDS},
-        "state": t.file["state"],
+        "state": t.own_file["state"],
         "sizes": _even_sizes(t, list(t.steps.values())),
         "data": [arrays["path"], arrays.get("validation")],
         "scale": float(t.training.scale),
@@ -102,8 +102,8 @@ def has_stored_arguments(t: TracedModel, job: Json, sizing: Sizing, run: Run) ->
 
 
 def has_same_steps(t: TracedModel, file: Json, run: Run, directory: Path) -> bool:
-    """Report whether the program of a run, which has the variables of a traced model, computes that model's steps."""
-    if {step["kind"] for step in file["steps"]} != t.examples.keys():
+    """Report whether the program of a run has the variables of a traced model, and computes that model's steps."""
+    if file["state"] != t.file["state"] or {step["kind"] for step in file["steps"]} != t.examples.keys():
         return False
     if not run.has_exact_batches and not all(_has_same_samples(t, stored) for stored in file["steps"]):
         return False

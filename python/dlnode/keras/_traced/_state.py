@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import copy
 import zlib
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -49,6 +50,12 @@ class State:
             is_rate = variable is self.rate and role == "optimizer"
             self.entries.append(Entry(name, role, dtype, shape, variable, label or variable.name, is_rate))
         return self.entries[self.indices[id(variable)]]
+
+    def copy(self) -> State:
+        """Return a state of the same variables, to which others can be added."""
+        state = copy.copy(self)
+        state.entries, state.indices, state.counts = self.entries.copy(), self.indices.copy(), self.counts.copy()
+        return state
 
     def read(self) -> Arrays:
         """Return copies of the present values."""

@@ -18,7 +18,7 @@ from dlnode._graph._layouts import inverse, memory_order
 from dlnode._refusals import TranslationError
 from dlnode._run._pooling import Pooling
 from dlnode.torch._rules._table import NUMBER, POOLED
-from dlnode.torch._trace import _decay, _numbers
+from dlnode.torch._trace import _decay, _numbers, _rate_limits
 from dlnode.torch._trace._code import Place
 from dlnode.torch._trace._numbers import Number, is_plain
 from dlnode.torch._trace._recorder import Recorder
@@ -55,6 +55,7 @@ class PooledSteps:
     @contextlib.contextmanager
     def stepping(self, optimizer: Any) -> Iterator[None]:
         """Surround the step of an optimizer, but none of its hooks."""
+        batches = self.pooling.batches
         self.repeat_changes(list(_parameters(optimizer)))
         with contextlib.ExitStack() as stack:
             for group in optimizer.param_groups:
@@ -62,9 +63,12 @@ class PooledSteps:
             for numbers in vars(optimizer), *optimizer.param_groups, *optimizer.state.values():
                 if isinstance(numbers, dict):
                     stack.enter_context(self._averaged(numbers))
-            for group in optimizer.param_groups:
-                stack.enter_context(self._scaled(optimizer, group))
+            done = [(group[POOLED_BATCHES] - 1) / batches for group in optimizer.param_groups]
+            factors = [self._rate_factor(updates, isinstance(optimizer, torch.optim.SGD)) for updates in done]
+            for group, factor in zip(optimizer.param_groups, factors):
+                stack.enter_context(self._scaled(optimizer, group, _rate_limits.limited(optimizer, factor, batches)))
             yield
+        _rate_limits.remember_gradients(self.recorder, optimizer, done[0], factors[0], batches)
         with self.recorder.paused():
             known = filter(self.recorder.knows, _parameters(optimizer))
             self._settled |= {id(parameter): self.recorder.value(parameter) for parameter in known}
@@ -87,10 +91,9 @@ class PooledSteps:
         return self.pooling.warmed_factor(done + 0.5, is_sgd, functools.partial(_numbers.compute, torch.minimum))
 
     @contextlib.contextmanager
-    def _scaled(self, optimizer: Any, group: dict[str, Any]) -> Iterator[None]:
+    def _scaled(self, optimizer: Any, group: dict[str, Any], factor: Number) -> Iterator[None]:
         pooling, is_sgd = self.pooling, isinstance(optimizer, torch.optim.SGD)
-        done = (group[POOLED_BATCHES] - 1) / pooling.batches
-        settings = {"lr": group["lr"] * self._rate_factor(done, is_sgd)}
+        settings = {"lr": group["lr"] * factor}
         with contextlib.ExitStack() as stack:
             for key in _DECAYS:
                 if isinstance(decay := group.get(key), Number) or is_plain(decay) and decay:

@@ -35,6 +35,7 @@ from dlnode.torch._trace._conditions import Outcomes, contradicts
 from dlnode.torch._trace._experience import Experience
 from dlnode.torch._trace._formulas import Plain
 from dlnode.torch._trace._pooled_steps import POOLED_BATCHES
+from dlnode.torch._trace._rate_limits import add_memory
 from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._recording import Origin, Recording, Subject
 from dlnode.torch._trace._schedulers import schedulers_of
@@ -128,6 +129,8 @@ class Tracer:
         if self.subject.pooling:
             for group in groups:
                 group.setdefault(POOLED_BATCHES, 0)
+            for optimizer in self.snapshot.all(torch.optim.Optimizer):
+                add_memory(optimizer)
             self.snapshot = self.subject.snapshot()
         cycled = {id(group): ("betas", "momentum") if "max_momentum" in group else () for group in groups}
         places = [place for place in self.snapshot.places.values() if id(place.container) in cycled]

@@ -9,6 +9,7 @@ from dlnode._refusals import TranslationError
 from dlnode.torch import _private
 from dlnode.torch._rules._images import kernel_order
 from dlnode.torch._trace._memory import clone, is_large
+from dlnode.torch._trace._rate_limits import POOLED_STABILITY
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Variable
 from dlnode.torch._trace._tensors import key_of, stored_type_of
@@ -39,12 +40,16 @@ class Variables:
         """Return the variable for what a place holds. `value` is that of a new one."""
         dtype, shape = stored_type_of(tensor), tuple(tensor.shape)
         if (path, dtype, shape) not in self.all:
-            role = "optimizer" if path in snapshot.optimizer_paths or self._is_of_scaler(path, snapshot) else "weight"
+            role = "optimizer" if self._is_of_optimizer(path, snapshot) else "weight"
             self.all[path, dtype, shape] = Variable(path, role, dtype, shape, self.stored_order(tensor), value)
         variable = self.all[path, dtype, shape]
         if variable.role == "weight" and self._is_trained(tensor, snapshot):
             variable.role = "trainable"
         return variable
+
+    def _is_of_optimizer(self, path: str, snapshot: Snapshot) -> bool:
+        is_limit = path in snapshot.places and snapshot.places[path].key == POOLED_STABILITY
+        return path in snapshot.optimizer_paths or is_limit or self._is_of_scaler(path, snapshot)
 
     def _is_of_scaler(self, path: str, snapshot: Snapshot) -> bool:
         """A GradScaler is no part of the model. With `machines=`, it changes once in an update, as its optimizer."""

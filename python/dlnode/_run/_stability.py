@@ -1,0 +1,72 @@
+"""Lowers the factor by which `machines=` multiplies a learning rate, if the gradients show that the steps overshoot.
+
+A step that is too long for the curvature of the loss is followed by a larger gradient that points back. Noise does not
+do that, since it has no direction, and neither does progress. So the sign of instability is a gradient whose component
+against the recent gradients exceeds their usual norm. It divides the factor by that excess. The result is a limit,
+which rises again slowly, since a second overshoot costs more than a rate that is a little too low.
+
+Instability shows in all layers, so a sample of the pooled gradient is enough, and no batch contributes anything else.
+All of this is traced with the step, and its memory is one variable of the optimizer, which begins as zeros:
+
+    0     the limit of the factor, or 0 if there is none yet
+    1     the moving average of the sample's squared norm
+    2...  the moving sum of the samples
+
+`xp` is `torch` or `keras.ops`. bench/training/rate_factor.py compares the rule with a fixed factor.
+"""
+
+import math
+from collections.abc import Sequence
+from typing import Any
+
+_SAMPLE = 1024  # elements; with a quarter of these, the chance of a false sign begins to show
+_TENSORS = 16  # that are sampled, so that the cost is the same for all models
+_DECAY = 0.9  # of both averages
+_FIRST_UPDATES = 10  # of an optimizer, in which the averages form, and the warm-up has hardly raised the rate
+_MOST_GROWTH = 4  # of a squared norm over the average, as it enters that; a larger one would hide the next sign
+_MOST_CUT = 2  # in one update, so that one outlier in the data does little harm
+_RECOVERY = 1.002  # of the limit in each update, which doubles it in 350
+
+MEMORY = 2 + _SAMPLE  # elements
+
+
+def strides(sizes: Sequence[int]) -> dict[int, int]:
+    """Return the indices of the gradients to sample, each with the distance between its sampled elements.
+
+    They are of all sizes. A distance has no divisor in common with its size, and so meets all rows and columns.
+    """
+    by_size = sorted((index for index, size in enumerate(sizes) if size), key=sizes.__getitem__)
+    count, chosen = min(len(by_size), _TENSORS), {}
+    for place in range(count):
+        index = by_size[(2 * place + 1) * len(by_size) // (2 * count)]
+        stride = math.ceil(sizes[index] / (_SAMPLE // count))
+        while math.gcd(stride, sizes[index]) > 1:
+            stride += 1
+        chosen[index] = stride
+    return chosen
+
+
+def limit(xp: Any, memory: Any, batches: int) -> Any:
+    """Return the limit of the factor. No factor exceeds the number of the batches of a full update."""
+    return xp.where((memory[0] > 0) & (memory[0] < batches), memory[0], float(batches))
+
+
+def remembered(xp: Any, memory: Any, sample: Any, done: Any, factor: Any, batches: int) -> Any:
+    """Return the memory after a gradient. A sample that is not finite is ignored.
+
+    `done` counts the earlier updates of the optimizer, and `factor` is that of its warm-up.
+    """
+    end = 2 + sample.shape[0]
+    recent, square = memory[2:end], xp.sum(sample * sample)
+    usual = xp.where(memory[1] > 0, memory[1], square)
+
+    against, threshold = -xp.sum(sample * recent), xp.sqrt(usual) * xp.sqrt(xp.sum(recent * recent))
+    overshoots = (against > threshold) & (threshold > 0) & (done >= _FIRST_UPDATES)
+    excess = xp.clip(against / xp.where(overshoots, threshold, 1.0), 1, _MOST_CUT)
+    old = limit(xp, memory, batches)
+    new = xp.clip(xp.where(overshoots, xp.minimum(old, factor) / excess, old * _RECOVERY), 1, batches)
+
+    usual = _DECAY * usual + (1 - _DECAY) * xp.minimum(square, _MOST_GROWTH * usual)
+    unused = [memory[end:]] if end < MEMORY else []
+    changed = xp.concatenate([xp.stack([new, usual]), _DECAY * recent + sample, *unused])
+    return xp.where(xp.isfinite(square), changed, memory)
