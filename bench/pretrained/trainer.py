@@ -2,9 +2,9 @@
 
     python trainer.py NL2BASH [options of lora.py]
 
-NL2BASH is a directory with train.csv, whose columns are query and document. Its first 900 rows become the chats. With --eager, Transformers
-trains by itself. The last line of the output has the times and the losses. The processor time is that of Python during train(), and all that
-its child processes have used.
+NL2BASH is a directory with train.csv, whose columns are query and document. Its first 900 rows become the chats. With
+--eager, Transformers trains by itself. The last line of the output has the times and the losses. The processor time is
+that of Python during train(), and all that its child processes have used.
 """
 import csv
 import itertools
@@ -27,7 +27,8 @@ CHATS = 900
 def write_chats(nl2bash: pathlib.Path, path: pathlib.Path) -> None:
     with (nl2bash / "train.csv").open(newline="", encoding="utf-8") as file:
         rows = list(itertools.islice(csv.DictReader(file), CHATS))
-    chats = ([{"role": "user", "content": row["query"]}, {"role": "assistant", "content": row["document"]}] for row in rows)
+    columns = {"user": "query", "assistant": "document"}
+    chats = ([{"role": role, "content": row[column]} for role, column in columns.items()] for row in rows)
     path.write_text("".join(json.dumps({"messages": chat}) + "\n" for chat in chats), encoding="utf-8")
 
 
@@ -38,7 +39,8 @@ def main() -> None:
     def timed(trainer: Any) -> None:
         wall, processor = time.monotonic(), time.process_time()
         train(trainer)
-        figures.update(seconds=time.monotonic() - wall, python_cpu_seconds=time.process_time() - processor, load=os.getloadavg())
+        figures.update(seconds=time.monotonic() - wall, python_cpu_seconds=time.process_time() - processor)
+        figures["load"] = os.getloadavg()
         for name in "loss", "eval_loss":
             figures[name] = [logs[name] for logs in trainer.state.log_history if name in logs]
 

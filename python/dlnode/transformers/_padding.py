@@ -38,10 +38,10 @@ class Padding:
     """That of the batches for a trainer's `training_step` or `prediction_step`."""
 
     def __init__(self, trainer: Any, step: Any) -> None:
-        model = _plain_model(trainer) if _has_known_loss(trainer, step) else None
+        model: Any = _plain_model(trainer) if _has_known_loss(trainer, step) else None
         self._fillers = _fillers_for(model) if model else {}
         self._config: Any = model and model.config
-        self._is_causal = type(model).__name__.endswith(OF_NEXT_TOKENS) and self._config.model_type in DECODERS
+        self._is_causal = type(model).__name__.endswith(OF_NEXT_TOKENS) and model.config.model_type in DECODERS
 
     @property
     def has_token_labels(self) -> bool:

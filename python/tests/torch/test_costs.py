@@ -206,7 +206,8 @@ def test_python_computes_only_a_few_tokens_of_long_texts(
     def program(cluster: Any) -> Any:
         (own, step), table = regression(), torch.randn(9, 6)
         offsets = torch.arange(90) % 2 if is_table else 0
-        return list(cluster.train(lambda ids: step(table[ids + offsets]), torch.randint(8, (2, samples, 90)))), own.state
+        losses = list(cluster.train(lambda ids: step(table[ids + offsets]), torch.randint(8, (2, samples, 90))))
+        return losses, own.state
 
     compare(program)
     assert {shape for is_dry, shape in recordings if not is_dry} == {computed}

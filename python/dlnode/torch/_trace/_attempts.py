@@ -4,7 +4,8 @@ A *full* recording computes the step on the whole batch, so it can be compared w
 That verifies its structure: the same operations at the same lines. Two shortcuts count only if they give a verified
 structure, and a full recording decides in any other case, also after any error:
 
-  * a dry recording, for a costly step. If even one full recording would take long, one on a few samples precedes it;
+  * a dry recording, for a costly step. If even one full recording would take long, one on a few samples or tokens
+    precedes it;
   * stand-ins for the texts of the batch that keep changing.
 """
 
