@@ -92,6 +92,7 @@ def test_a_checksum_vouches_only_for_an_intact_state(monkeypatch: Any) -> None:
     assert verdicts == {name: name.endswith(".xxh64") for name in corruptions}
 
 
+@pytest.mark.long
 def test_a_repeated_script_gets_the_hashes_of_calls_whose_states_are_not_kept(tmp_path: Path, capsys: Any) -> None:
     def script(hashes: list[str]) -> None:
         seed()
