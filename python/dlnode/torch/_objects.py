@@ -13,13 +13,13 @@ from typing import Any, NamedTuple
 import torch
 
 from dlnode._refusals import TranslationError
-from dlnode.torch import _lost, _private
+from dlnode.torch import _lost
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._reach import Snapshot, numbers_in
 from dlnode.torch._trace._steps import Trace, Variable
 from dlnode.torch._trace._tracer import Tracer
 from dlnode.torch._trace._watch import Moment, Watch, repeat
-from dlnode.torch._tripwire import Tripwire
+from dlnode.torch._tripwire import Tripwire, bypassing
 from dlnode.torch._turns import Turns, pausing_threads
 
 Values = Mapping[Variable, torch.Tensor]
@@ -48,7 +48,7 @@ class Objects:
     ) -> None:
         self.is_training, self.fetch, self.set_free = is_training, fetch, set_free
         self.turns = Turns(self._visiting)
-        self.tripwire = Tripwire(self._on_use, self.turns.using)
+        self.tripwire = Tripwire(self._on_use, self._is_outdated, self.turns.using)
         self.is_loaded = False  # whether the tensors have the values of the last result
         self._last: Shown | None = None
         self._watched: Moment | None = None  # what Python has while the body or a handler runs
@@ -97,6 +97,9 @@ class Objects:
         """Keep the script from going on with a model that lacks some steps, after an error that had no caller."""
         self._failure = failure
         self.tripwire.arm()
+
+    def _is_outdated(self, variable: Variable) -> bool:
+        return self.is_training and variable in self.tracer.variables.written
 
     def _on_use(self, variable: Variable) -> None:
         if self._failure:
@@ -221,8 +224,8 @@ class Objects:
     def _load_counter(self, variable: Variable) -> None:
         """Load a scalar that Python has computed itself, such as the scale of a GradScaler. No step is repeated."""
         value = torch.full(variable.shape, self.last.counters[variable].item(), dtype=getattr(torch, variable.dtype))
-        with _private.ignoring_subclasses():
-            if (tensor := variable.tensor_in(self.last.moment.watch.snapshot)) is not None:
+        if (tensor := variable.tensor_in(self.last.moment.watch.snapshot)) is not None:
+            with bypassing(tensor):
                 _assign(tensor, value)
         self._loaded = {**self._loaded, variable: value}
 
@@ -256,7 +259,7 @@ class Objects:
 def _differs(tensor: torch.Tensor | None, value: torch.Tensor | None) -> bool:
     if tensor is None or value is None:
         return False
-    with _private.ignoring_subclasses():
+    with bypassing(tensor):
         tensor = tensor.detach().cpu()
     if torch.equal(tensor, value):
         return False

@@ -140,6 +140,14 @@ def tensors_on(storage: torch.UntypedStorage) -> int:
     return int(torch._C._storage_Use_Count(storage._cdata)) - 1
 
 
+def seal(storage: torch.UntypedStorage, message: str | None) -> None:
+    """Let each access to the memory of a storage raise a RuntimeError with a message. None ends that."""
+    if message is None:
+        torch._C._clear_storage_data_ptr_access_error_msg(storage._cdata)
+    else:
+        torch._C._set_storage_data_ptr_access_error_msg(storage._cdata, message)
+
+
 def version_of(tensor: torch.Tensor) -> int:
     """Return a number that grows with each write in place."""
     return 0 if tensor.is_inference() else int(tensor._version)

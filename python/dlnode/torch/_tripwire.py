@@ -1,4 +1,8 @@
-"""Notices when the user's code touches some tensors. Code that touches none of them runs at its full speed."""
+"""Notices when the user's code touches some tensors. Code that touches none of them runs at its full speed.
+
+A few functions of PyTorch, such as torch.tensor, read a tensor without a call of `__torch_function__`. So the storage
+of an outdated tensor is also sealed, and they fail.
+"""
 
 import collections
 import contextlib
@@ -6,7 +10,7 @@ import functools
 import gc
 import itertools
 import weakref
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Container, Iterable, Iterator
 from typing import Any
 
 import torch
@@ -20,7 +24,13 @@ HARMLESS = {
     "size", "dim", "numel", "nelement", "element_size", "is_floating_point", "is_complex", "__len__", "__hash__",
 }  # fmt: skip
 
+_UNNOTICED = (
+    "dlnode loads the trained values of this tensor when it is used, but cannot notice this use. "
+    "In place of torch.tensor(p) or x.data = p, write p.detach().clone() or x.data = p.detach()"
+)
+
 _armed: dict[int, tuple[torch.Tensor, Callable[[], None]]] = {}  # by id, with the function that gets each use
+_sealed: dict[int, torch.UntypedStorage] = {}  # by the id of an armed tensor
 _found_aliases = weakref.WeakValueDictionary[int, torch.Tensor]()  # by id
 
 
@@ -83,7 +93,28 @@ def _plain_tensors(things: list[Any]) -> Iterable[torch.Tensor]:
     return itertools.compress(things, map({torch.Tensor, torch.nn.Parameter}.__contains__, map(type, things)))
 
 
+def _seal(tensor: torch.Tensor) -> None:
+    with _private.ignoring_subclasses():
+        if tensor.layout == torch.strided:
+            _sealed[id(tensor)] = tensor.untyped_storage()
+            _private.seal(_sealed[id(tensor)], _UNNOTICED)
+
+
+@contextlib.contextmanager
+def bypassing(tensor: torch.Tensor) -> Iterator[None]:
+    """Surround dlnode's own use of the values of a tensor, which may be armed."""
+    _unseal(tensor)
+    with _private.ignoring_subclasses():
+        yield
+
+
+def _unseal(tensor: torch.Tensor) -> None:
+    if (storage := _sealed.pop(id(tensor), None)) is not None:
+        _private.seal(storage, None)
+
+
 def _disarm(tensor: torch.Tensor) -> None:
+    _unseal(tensor)
     if _armed.pop(id(tensor), None):
         tensor.__class__ = type(tensor).__base__
 
@@ -91,8 +122,13 @@ def _disarm(tensor: torch.Tensor) -> None:
 class Tripwire[T]:
     """Calls `on_use` with the tag of a tensor, before any function first uses its values. `turn` surrounds that."""
 
-    def __init__(self, on_use: Callable[[T], None], turn: Callable[[], Any] = contextlib.nullcontext) -> None:
-        self.on_use, self.turn = on_use, turn
+    def __init__(
+        self,
+        on_use: Callable[[T], None],
+        is_outdated: Callable[[T], bool],
+        turn: Callable[[], Any] = contextlib.nullcontext,
+    ) -> None:
+        self.on_use, self.is_outdated, self.turn = on_use, is_outdated, turn
         self._tensors: dict[int, tuple[torch.Tensor, T]] = {}
         self._aliases: set[int] = set()  # the keys of those that `find_aliases` has added
         self.is_armed = False  # whether all of them are
@@ -125,6 +161,8 @@ class Tripwire[T]:
             if key not in _armed and (only is None or tag in only):
                 _armed[key] = tensor, functools.partial(self._on_trip, tensor, tag)
                 tensor.__class__ = _armed_class(tensor.__class__)
+            if only is None and self.is_outdated(tag):
+                _seal(tensor)
         self.is_armed = only is None
         if self.outer:
             self.outer.arm()

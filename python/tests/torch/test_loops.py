@@ -118,6 +118,27 @@ def test_the_body_sees_the_model_of_its_batch() -> None:
         compare(program)
 
 
+@pytest.mark.filterwarnings("ignore:the loop uses the model", "ignore:To copy construct")
+def test_the_body_gets_no_outdated_value_by_a_use_that_pytorch_does_not_report() -> None:
+    def assigned(weight: torch.Tensor) -> torch.Tensor:
+        other = torch.zeros(1)
+        other.data = weight
+        return other + 1
+
+    def program(cluster: Any) -> Any:
+        own, seen = trainer(), []
+        weight = own.model[3].weight
+        for index, _ in enumerate(cluster.train(own.step, batches(6))):
+            for use in (torch.tensor, assigned) if index == 2 and isinstance(cluster, Cluster) else ():
+                with pytest.raises(RuntimeError, match=r"write p\.detach\(\)\.clone\(\)"):
+                    use(weight)
+            if index == 3:
+                seen += weight.detach().clone(), torch.tensor(weight)
+        return seen, torch.tensor(weight), own.state
+
+    compare(program)
+
+
 CHANGES = {
     "param_groups": lambda own: own.optimizer.param_groups[0].update(lr=0.5),
     "training": lambda own: own.model.eval(),

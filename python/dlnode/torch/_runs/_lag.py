@@ -21,7 +21,7 @@ from dlnode.torch._runs._journal import CorruptError
 from dlnode.torch._runs._slots import Content, State
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Trace, Variable
-from dlnode.torch._tripwire import Tripwire
+from dlnode.torch._tripwire import Tripwire, bypassing
 
 _MOST_STORED_BYTES = 1 << 20  # of the values that a finished call has beside its state
 
@@ -31,7 +31,7 @@ class Lag:
 
     def __init__(self, on_use: Callable[[str], None]) -> None:
         self.on_use = on_use
-        self.wire: Tripwire[None] = Tripwire(self._trip)
+        self.wire = self._new_wire()
         self.variables: dict[Variable, Content] = {}  # those of the running call that lag
         self._tensors: dict[int, tuple[torch.Tensor, Content]] = {}  # the user's that lag, by their ids
         self._sources: dict[Variable, int] = {}  # the id of the tensor from which each variable has its first value
@@ -48,6 +48,9 @@ class Lag:
     def __bool__(self) -> bool:
         return bool(self.variables or self._tensors or self._views)
 
+    def _new_wire(self) -> Tripwire[None]:
+        return Tripwire(self._trip, lambda _: bool(self))
+
     def _trip(self, _: None) -> None:
         if self._watched:
             self.use("the script uses its model")
@@ -58,7 +61,7 @@ class Lag:
             self._watched = {}
             if not self._is_in_call:  # otherwise the tripwire of the call shares tensors with this one
                 self.wire.disarm()
-                self.wire = Tripwire(self._trip)
+                self.wire = self._new_wire()
 
     def rearm(self) -> None:
         """Arm the tensors again that the tripwire of an ended call has disarmed."""
@@ -70,7 +73,7 @@ class Lag:
         """If an error has ended the cluster while some tensors lag, any use of these fails."""
         self.on_use, self._is_in_call = _refuse, False
         self.wire.disarm()
-        self.wire = Tripwire(self._trip)
+        self.wire = self._new_wire()
         self.wire.add((x, None) for tensors in self._watched.values() for x in tensors if self)
         self.wire.arm()
 
@@ -131,7 +134,7 @@ class Lag:
         self.variables, self._sources, self._views = {}, {}, {}
         self._written, self._replaced = set(), set()
         self._find_traces, self._is_in_call = list, False
-        self.wire = Tripwire(self._trip)
+        self.wire = self._new_wire()
         self.wire.add((tensor, None) for tensors in self._watched.values() for tensor in tensors)
         self.wire.arm()
         if is_exposed:
@@ -183,7 +186,7 @@ class Lag:
         while self._views and not self._tensors:
             variable, view = self._views.popitem()
             assert variable.value is not None, "it has one from the start"
-            with _private.ignoring_subclasses():
+            with bypassing(view):
                 variable.value = view.detach().to("cpu", variable.value.dtype, copy=True)
 
 
@@ -209,7 +212,7 @@ def _storage(tensor: torch.Tensor) -> int:
 
 def _assign(tensor: torch.Tensor, value: torch.Tensor) -> None:
     """Write in place, so that all aliases get the value. No tripwire and no counter of versions notices it."""
-    with _private.ignoring_subclasses(), torch.inference_mode(tensor.is_inference()):
+    with bypassing(tensor), torch.inference_mode(tensor.is_inference()):
         if 0 in tensor.stride():
             tensor.data = value.to(tensor.device, tensor.dtype, copy=True)
         else:
