@@ -1,9 +1,12 @@
 """Lowers the factor by which `machines=` multiplies a learning rate, if the gradients show that the steps overshoot.
 
-A step that is too long for the curvature of the loss is followed by a larger gradient that points back. Noise does not
-do that, since it has no direction, and neither does progress. So the sign of instability is a gradient whose component
-against the recent gradients exceeds their usual norm. It divides the factor by that excess. The result is a limit,
-which rises again slowly, since a second overshoot costs more than a rate that is a little too low.
+A step that is too long for the curvature of the loss is followed by a larger gradient that points back. So the sign of
+instability is a gradient whose component against the recent gradients exceeds their usual norm. It divides the factor
+by that excess. The result is a limit, which rises again slowly, since a second overshoot costs more than a rate that is
+a little too low.
+
+Noise gives that sign only if it lies in very few directions. It may do so in a small model with one output, which then
+learns more slowly than it could.
 
 Instability shows in all layers, so a sample of the pooled gradient is enough, and no batch contributes anything else.
 All of this is traced with the step, and its memory is one variable of the optimizer, which begins as zeros:
