@@ -111,3 +111,21 @@ def test_a_repeated_script_gets_the_hashes_of_calls_whose_states_are_not_kept(tm
     assert first == repeated
     assert first[-1] == str(error.value)
     assert "taking the results" in capsys.readouterr().err
+
+
+@pytest.mark.filterwarnings("ignore:To copy construct")
+def test_a_repeated_script_gets_no_outdated_value_by_a_use_that_pytorch_does_not_report(tmp_path: Path) -> None:
+    def script() -> None:
+        seed()
+        model = nn.Linear(6, 3)
+        own = Trainer(model, torch.optim.SGD(model.parameters(), 0.1))
+        with Cluster(dir=tmp_path) as cluster:
+            list(cluster.train(own.step, batches(2)))
+            torch.tensor(model.weight)
+            list(cluster.train(own.step, batches(2)))
+            raise InterruptedError
+
+    with pytest.raises(InterruptedError):
+        script()
+    with pytest.raises(RuntimeError, match="cannot notice this use"):
+        script()
