@@ -20,7 +20,7 @@ def listed(keys: Iterable[str]) -> str:
 
 
 def page() -> str:
-    return f"""<!-- Written by pytest tests/torch/test_operator_list.py --update, in python. -->
+    return f"""<!-- Written by pytest python/tests/torch/test_operator_list.py --update. -->
 # Operators of PyTorch
 
 [`dlnode.torch`](../guides/coming-from-pytorch.md) has rules for these operators of ATen, and for their gradients.
