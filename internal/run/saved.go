@@ -25,7 +25,10 @@ type Saved struct {
 
 // SavedBy describes the model of a task.
 func SavedBy(t *step.Task, dir rundir.Dir, checkpoints string) *Saved {
-	s := &Saved{Dir: dir, Checkpoints: checkpoints, Fingerprint: t.Trajectory, HeldOut: t.ScoredSplit(), Chats: t.Outputs()[0].Kind == recipe.Chat}
+	s := &Saved{Dir: dir, Checkpoints: checkpoints, Fingerprint: t.Trajectory, HeldOut: t.ScoredSplit()}
+	if outputs := t.Outputs(); outputs != nil {
+		s.Chats = outputs[0].Kind == recipe.Chat
+	}
 	if t.StartsTrained() {
 		s.Base = weightsOf(t.ForkStart())
 	}

@@ -25,19 +25,25 @@ type Variable struct {
 	Role           Role   `json:"role"`
 	IsLearningRate bool   `json:"learning_rate,omitempty"` // only for a scalar float with the role Optimizer
 
-	// Storage is the type in which a frozen variable is kept, or empty for float32. Steps see it as float32, so it
-	// affects no result.
 	Storage Storage `json:"storage,omitempty"`
 }
 
-// A Storage is a type of 16 bits, each of whose numbers is exactly a float32.
+// A Storage says how a variable is kept between steps. Without one, an element of float32 takes four bytes, and so does
+// each byte of any other type.
 type Storage string
 
-// The types for storage.
+// The kinds of storage.
 const (
+	// BFloat16 and Float16 keep a variable of float32 in 16 bits. A step reads it as float32, and its next value is
+	// rounded as by [Storage.Narrow].
 	BFloat16 Storage = "bfloat16"
 	Float16  Storage = "float16"
+	// Packed keeps a variable of another type than float32 in that type.
+	Packed Storage = "packed"
 )
+
+// IsHalf reports whether the storage is a float of 16 bits.
+func (s Storage) IsHalf() bool { return s == BFloat16 || s == Float16 }
 
 // A Role says what a variable is for.
 type Role string
@@ -164,11 +170,24 @@ func (v Variable) check() error {
 	if v.Role == Frozen && (v.Shape.Type != Float32 || v.Shape.Len() == 0) {
 		return fmt.Errorf("a frozen weight is %v, want float32 with some elements", v.Shape)
 	}
-	if v.Storage != "" && (v.Role != Frozen || v.Storage != BFloat16 && v.Storage != Float16) {
-		return fmt.Errorf("the storage is %.40q, want %s or %s for a frozen weight", v.Storage, BFloat16, Float16)
+	if err := v.checkStorage(); err != nil {
+		return err
 	}
 	if v.IsLearningRate && (v.Role != Optimizer || !v.Shape.Type.IsFloat() || v.Shape.Rank() != 0) {
 		return errors.New("a learning rate must be a scalar float with the role optimizer")
+	}
+	return nil
+}
+
+func (v Variable) checkStorage() error {
+	switch isFloat32 := v.Shape.Type == Float32; {
+	case v.Storage == "":
+	case isFloat32 && !v.Storage.IsHalf():
+		return fmt.Errorf("the storage is %.40q, want %s or %s for float32", v.Storage, BFloat16, Float16)
+	case !isFloat32 && v.Storage != Packed:
+		return fmt.Errorf("the storage is %.40q, want %s for %v", v.Storage, Packed, v.Shape.Type)
+	case isFloat32 && (v.Role == Metric || v.IsLearningRate):
+		return errors.New("a metric or a learning rate cannot be stored in 16 bits")
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func NewLogEntry(t *step.Task, a *step.Attempt, id uint64, vd *step.Verdict, r s
 // an error and leaves s unchanged if the entry is corrupt or doesn't follow s, or if s differs from the state that the
 // members had.
 func Replay(t *step.Task, s *step.State, e *LogEntry, dense, rows []float32, parallel step.ParallelFor) error {
-	a, want := &e.Attempt, step.NextAttempt(t, s)
+	a, want := &e.Attempt, step.NextAttemptFor(t, s, e.Attempt.Fed)
 	if a.Transition != s.Transition || a.Kind != want.Kind || a.Step != s.Step {
 		return fmt.Errorf("the log entry is for state version %d (%s, step %d), but the state has version %d (%s, step %d)", a.Transition, a.Kind, a.Step, s.Transition, s.Next, s.Step)
 	}

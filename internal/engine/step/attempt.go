@@ -44,6 +44,7 @@ type Attempt struct {
 	isReplay  bool            // exchanged is complete, from an earlier computation
 
 	// These are set by Bind.
+	isOfCall        bool   // the job has feed.calls
 	stepInEpoch     uint64 // only with calls
 	validationBatch uint64 // the number of the batch that an evaluation consumes
 	checkedStep     uint64 // whose microbatches are spot-checked, unless the attempt is an update
@@ -109,10 +110,15 @@ func contradictory(claims []claim) bool {
 
 // NextAttempt returns the first attempt at the next change of s. It is incomplete if it [NeedsBatch].
 func NextAttempt(t *Task, s *State) *Attempt {
-	a := &Attempt{Transition: s.Transition, Kind: s.Next, Step: s.Step, rowGroups: s.RowGroups}
 	if s.Feed.Pauses {
-		a.Kind = Pause
+		return firstAttempt(t, s, Pause)
 	}
+	return firstAttempt(t, s, s.Next)
+}
+
+// firstAttempt returns the first attempt of a kind at a change of s.
+func firstAttempt(t *Task, s *State, k Kind) *Attempt {
+	a := &Attempt{Transition: s.Transition, Kind: k, Step: s.Step, rowGroups: s.RowGroups, isOfCall: t.Feed.Calls}
 	switch a.Kind {
 	case Update:
 		a.setExponents(t, exponents{s.GradExps, s.TrainExps})
@@ -144,7 +150,7 @@ func Bind(t *Task, s *State, a *Attempt) error {
 		a.validationBatch = s.Feed.ValidationBatches
 	}
 	if t.Feed.Calls {
-		a.stepInEpoch = s.Step - s.lastEpochEnd()
+		a.isOfCall, a.stepInEpoch = true, s.Step-s.lastEpochEnd()
 	}
 	if a.Kind == Update {
 		t.scheme.bind(t, s, a)

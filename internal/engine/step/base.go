@@ -20,7 +20,9 @@ func (t *Task) HasBase() bool {
 func (t *Task) recordsBase() bool { return !numerics.UnrankedStart.In(t.Job.Numerics) && t.HasBase() }
 
 // ValidatesBase reports whether the attempt validates the initial weights.
-func (a *Attempt) ValidatesBase() bool { return a.Kind == Evaluate && a.Step == 0 && !a.ScoresPeriod }
+func (a *Attempt) ValidatesBase() bool {
+	return a.Kind == Evaluate && a.Step == 0 && !a.ScoresPeriod && !a.isOfCall
+}
 
 // baseExponents returns the exponents of the first such attempt. Usual losses fit their range, so it needs no retry.
 func (t *Task) baseExponents() []int16 {

@@ -1,6 +1,13 @@
 package step
 
-import "github.com/dlnode/dlnode/allreduce/exact"
+import (
+	"math"
+	"slices"
+
+	"github.com/dlnode/dlnode/allreduce/exact"
+	"github.com/dlnode/dlnode/internal/data/batches"
+	"github.com/dlnode/dlnode/train/report"
+)
 
 // With feed.calls, an epoch is a function of the program's variables and of its batches. The writer may then begin a
 // new run between any two epochs, as after a restart from its own checkpoint, and still gets the same bits. Three parts
@@ -12,6 +19,29 @@ func (t *Task) endCall(s *State) {
 	if t.Feed.Calls {
 		s.GradExps = exact.StartExponents(len(t.windows))
 	}
+}
+
+// beginsEvaluation reports whether a batch begins a call that only evaluates, where an attempt would begin an update.
+func (t *Task) beginsEvaluation(s *State, a *Attempt, l *batches.Label) bool {
+	beginsCall := t.Feed.Calls && a.Kind == Update && a.fed == nil && s.Step == s.lastEpochEnd()
+	return beginsCall && t.Feed.Validation && l.Has(batches.Validates)
+}
+
+// NextAttemptFor is [NextAttempt] with the kind that [SetBatch] gives it for some batches. l is nil if there are none.
+func NextAttemptFor(t *Task, s *State, l *batches.Label) *Attempt {
+	a := NextAttempt(t, s)
+	if l != nil && t.beginsEvaluation(s, a, l) {
+		return firstAttempt(t, s, Evaluate)
+	}
+	return a
+}
+
+// skipTraining adds the epoch of a call that only evaluates. It has no steps, and so no logs of training.
+func (t *Task) skipTraining(s *State) {
+	logs := slices.Repeat([]report.Number{report.Number(math.NaN())}, len(t.scalarNames))
+	rate := report.Number(LearningRate(t, s))
+	s.History = append(s.History, report.Epoch{Epoch: len(s.History) + 1, Step: s.Step, LR: rate, Train: logs})
+	s.setNext(Evaluate)
 }
 
 // largestBatch returns the most samples in a fed batch of a kind of attempts.

@@ -36,7 +36,9 @@ func callSolo(t *testing.T, tr testjobs.Traced, task *Task, s *State, calls ...c
 		for range c.batches - 1 {
 			add(batches.Label{Samples: testjobs.TracedBatch}, c.scale)
 		}
-		add(batches.Label{Flags: batches.IsLast, Samples: testjobs.TracedBatch}, c.scale)
+		if c.batches > 0 {
+			add(batches.Label{Flags: batches.IsLast, Samples: testjobs.TracedBatch}, c.scale)
+		}
 		validation := batches.Label{Flags: batches.Validates | batches.IsLast}
 		if c.evaluates {
 			validation.Samples = testjobs.TracedTestedBatch
@@ -115,6 +117,42 @@ func TestOnlyACallWithAValidationHasOnlyEvaluated(t *testing.T) {
 		}
 		if got := losses[c.batches-1:]; !slices.Equal(got, want) {
 			t.Errorf("call %d ends with the losses %v, but the history has %v", i, got, want)
+		}
+	}
+}
+
+func TestACallMayEvaluateWithoutAStep(t *testing.T) {
+	t.Parallel()
+	tr := testjobs.Traced{Fed: true, Calls: true, Epochs: 9}
+	task := must(openTraced(t, tr))(t)
+	evaluation, training := call{scale: 1, evaluates: true}, call{batches: 2, scale: 1}
+	calls := []call{evaluation, training, evaluation, evaluation}
+	r := callSolo(t, tr, task, task.Start(), calls...)
+	var losses []report.Number
+	for i, steps := range []uint64{0, 2, 2, 2} {
+		logs := finishCall(t, r, calls[i])
+		losses = append(losses, logs[len(logs)-1])
+		s := must(FromSnapshot(task, Snapshot(task, r.state)))(t)
+		if len(CompleteEpochs(s)) != i+1 || s.Step != steps || HasOnlyEvaluated(task, s) != calls[i].evaluates {
+			t.Errorf("call %d ends after %d steps with the history %v", i, s.Step, s.History)
+		}
+	}
+	if !(losses[2] < losses[0]) {
+		t.Errorf("the evaluations before and after the training have the losses %v and %v", losses[0], losses[2])
+	}
+}
+
+func TestOnlyAProgramWithCallsMayLackATrainStep(t *testing.T) {
+	t.Parallel()
+	onlyTests := func(file *program.File) {
+		for i, s := range file.Steps {
+			file.Steps[i] = testjobs.Traced{}.Step(program.Test, s.BatchSize)
+		}
+	}
+	for _, calls := range []bool{true, false} {
+		_, err := openTraced(t, testjobs.Traced{Fed: true, Calls: calls, Epochs: 1, Edit: onlyTests})
+		if (err == nil) != calls {
+			t.Errorf("with calls: %t, the error is %v", calls, err)
 		}
 	}
 }

@@ -23,6 +23,9 @@ func Commit(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel 
 			t.beginPeriod(s, a, vd, parallel)
 		case a.ValidatesBase():
 			t.commitBase(s, a, vd)
+		case s.Next == Update:
+			t.skipTraining(s)
+			fallthrough
 		default:
 			t.validateBatch(s, a, vd, mean, parallel)
 		}

@@ -156,8 +156,15 @@ func TestADeviceHasEachChecksumLogAndErrorOfTheCPU(t *testing.T) {
 		"skipped pooled step": {Traced: testjobs.Traced{Epochs: 3, Pooled: 2, Edit: withInfiniteBatch(skippingSteps)}},
 		"spoiled weights":     {testjobs.Traced{Epochs: 1, Edit: withInfiniteBatch(onlyLogging)}, "pass that on"},
 		"assertion":           {testjobs.Traced{Epochs: 1, Edit: withInfiniteBatch(asserting)}, "the velocity"},
-		"loop in the update":  {testjobs.Traced{Epochs: 1, Edit: withLoop(10, false)}, "exceeded its bound"},
-		"loop in the passes":  {testjobs.Traced{Epochs: 1, Edit: withLoop(10, true)}, "exceeded its bound"},
+		"bfloat16":            {Traced: testjobs.Traced{Epochs: 2, Coupled: true, Storage: program.BFloat16}},
+		"float16": {
+			Traced: testjobs.Traced{Epochs: 2, Coupled: true, Pooled: 2, Features: 7, Storage: program.Float16},
+		},
+		"spoiled bfloat16": {
+			testjobs.Traced{Epochs: 1, Storage: program.BFloat16, Edit: withInfiniteBatch(onlyLogging)}, "pass that on",
+		},
+		"loop in the update": {testjobs.Traced{Epochs: 1, Edit: withLoop(10, false)}, "exceeded its bound"},
+		"loop in the passes": {testjobs.Traced{Epochs: 1, Edit: withLoop(10, true)}, "exceeded its bound"},
 	} {
 		want := history(t, programSolo(t, testjobs.Program{Traced: c.Traced}, 1))
 		if end := want[len(want)-2]; !strings.Contains(end, cmp.Or(c.failure, string(Finish))) {

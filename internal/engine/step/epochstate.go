@@ -58,10 +58,23 @@ func (e EpochState) Tensors() (all []report.EpochTensor) {
 	if e.model.params == nil {
 		return nil
 	}
+	if e.Task.Program != nil {
+		return programEpochTensors(e.Task, e.model.params)
+	}
 	if f := e.Task.Backbone; f != nil {
 		all = epochTensors(f.Model, f.Params, nil)
 	}
 	return append(all, epochTensors(e.Task.Trained, e.model.joined(), e.gradient)...)
+}
+
+// programEpochTensors lists the weights of a program whose elements are float32.
+func programEpochTensors(t *Task, params []float32) (all []report.EpochTensor) {
+	for i, x := range t.ParamTensors("", params) {
+		if layer, name, _ := strings.Cut(x.Name, "/"); t.Program.Weights[i].IsFloat32 {
+			all = append(all, report.EpochTensor{Layer: layer, Name: name, Shape: x.Shape, Data: x.Data})
+		}
+	}
+	return all
 }
 
 func epochTensors(m *nn.Model, params, gradient []float32) (all []report.EpochTensor) {
@@ -151,12 +164,12 @@ func EpochComplete(t *Task, s *State, k Kind) *report.Epoch {
 // IsAtEpochEnd reports whether s has the weights with which its last epoch ended, and all results of that epoch.
 func IsAtEpochEnd(s *State) bool {
 	complete := CompleteEpochs(s)
-	return len(complete) > 0 && complete[len(complete)-1].Step == s.Step && !s.restored()
+	return len(complete) > 0 && complete[len(complete)-1].Step == s.Step && !s.restored() && !s.IsValidating()
 }
 
 // CompleteEpochs returns the epochs that have ended and, if the task has validation samples, were evaluated.
 func CompleteEpochs(s *State) []report.Epoch {
-	if s.Next == Evaluate && s.Step > 0 && s.PeriodStart == nil {
+	if s.Next == Evaluate && len(s.History) > 0 && s.PeriodStart == nil {
 		return s.History[:len(s.History)-1-len(EpochsWithin(s.History))]
 	}
 	return s.History

@@ -86,7 +86,8 @@ func NeedsBatch(t *Task, a *Attempt) bool { return a.Fed == nil && t.consumesBat
 func NextBatch(s *State, a *Attempt) uint64 { return s.Feed.Batches + uint64(len(a.fed)) }
 
 // SetBatch gives the first attempt at a change of s its [NextBatch]. In a pooled job, the attempt may need further
-// ones. The error wraps [ErrDataChanged] if s has consumed other batches than those that precede this one.
+// ones. With calls, the batch may turn an update into an evaluation. The error wraps [ErrDataChanged] if s has consumed
+// other batches than those that precede this one.
 func SetBatch(t *Task, s *State, a *Attempt, b *batches.Batch) error {
 	next, previous := &fedBatch{example: t.Train, batch: b, firstID: s.Feed.Samples}, s.Feed.Hash
 	if len(a.fed) > 0 {
@@ -97,6 +98,9 @@ func SetBatch(t *Task, s *State, a *Attempt, b *batches.Batch) error {
 	if b.Previous != previous {
 		const text = "%w: batch %d of the feed follows other batches than those that the run has trained on"
 		return fmt.Errorf(text, ErrDataChanged, b.Number)
+	}
+	if t.beginsEvaluation(s, a, &b.Label) {
+		*a = *firstAttempt(t, s, Evaluate)
 	}
 	a.fed = append(a.fed, next)
 	err := checkKind(a.Kind, &b.Label)

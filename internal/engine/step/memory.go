@@ -47,7 +47,7 @@ func (t *Task) StateBytes() int64 {
 	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
 		vectors++
 	}
-	size := 4*int64(t.Trained.NumParams())*vectors + t.slotBytes()
+	size := 4*int64(t.ParamsLen())*vectors + t.slotBytes()
 	if t.HasPeriods() {
 		return 2 * size
 	}
@@ -56,14 +56,14 @@ func (t *Task) StateBytes() int64 {
 
 // slotBytes returns the size of the optimizer state.
 func (t *Task) slotBytes() int64 {
-	sparse := int64(t.Trained.NumParams() - t.Trained.NumDenseParams())
+	sparse := int64(t.ParamsLen() - t.DenseLen())
 	vectors, length := t.trainer.slotShape(t)
 	return 4 * (int64(vectors)*int64(length) + sparse*int64(len(t.tableSlots())))
 }
 
 // Memory returns the memory that training allocates on a node.
 func (t *Task) Memory() Memory {
-	p, sum := int64(t.Trained.NumParams()), int64(SumLen(t))
+	p, sum := int64(t.ParamsLen()), int64(SumLen(t))
 	m := Memory{State: t.StateBytes(), Start: t.Backbone.Memory(t.Model.TargetLen()) + t.HeldBytes(), Sum: 8 * sum, Mean: 4 * sum}
 	if !t.redrawsStart() {
 		m.Start += 4 * p
@@ -206,7 +206,7 @@ func (t *Task) besideWorkers(nodes int) (loading, training int64) {
 		m.Mean = 0
 	}
 	if m.State > LargeState { // see TakeSnapshot: only the weights are held twice, beside the initial ones
-		loading = min(loading, m.State+m.Start+8*int64(t.Trained.NumParams()))
+		loading = min(loading, m.State+m.Start+8*int64(t.ParamsLen()))
 	}
 	return loading, m.Total(0)
 }
@@ -217,15 +217,18 @@ func (t *Task) EpochCopyBytes(gradients bool) int64 {
 	if es := t.Job.EarlyStopping; es != nil && es.RestoreBest {
 		vectors++
 	}
-	bytes := 4 * vectors * int64(t.Trained.NumParams())
+	bytes := 4 * vectors * int64(t.ParamsLen())
 	if gradients { // in EpochGradient and in EpochMemory
-		bytes += 2 * 4 * int64(t.Trained.NumDenseParams())
+		bytes += 2 * 4 * int64(t.DenseLen())
 	}
 	return bytes
 }
 
 // EpochPredictorBytes returns the memory that EpochState.Predictor uses on some threads, which Resident excludes.
 func (t *Task) EpochPredictorBytes(threads int) int64 {
+	if t.Program != nil { // it cannot predict
+		return 0
+	}
 	whole, copied := t.Task, 4*int64(t.Model.NumParams()) // see task.Task.Runnable
 	if t.Backbone == nil {
 		whole.Model, copied = t.Trained, 0
@@ -273,7 +276,7 @@ func (t *Task) CheckNodes(threads, nodes, world int, data int64) error {
 	if err == nil {
 		return nil
 	}
-	err.What = fmt.Sprintf("training %d parameters with --threads %d", t.Model.NumParams(), threads)
+	err.What = fmt.Sprintf("training %d parameters with --threads %d", t.NumParams(), threads)
 	if nodes > 1 {
 		err.What += fmt.Sprintf(" on %d local nodes", nodes)
 	}
@@ -297,7 +300,7 @@ func (t *Task) checkWhole(nodes, world int, data int64) *memlimit.Error {
 // checkStartFits returns the error of CheckMemory if there is no memory even for the initial state. Go can't recover from a failed
 // allocation.
 func (t *Task) checkStartFits() error {
-	if size := t.StateBytes(); size > LargeState && memlimit.Check(4*int64(t.Trained.NumParams())+t.HeldBytes(), size) != nil {
+	if size := t.StateBytes(); size > LargeState && memlimit.Check(4*int64(t.ParamsLen())+t.HeldBytes(), size) != nil {
 		return t.CheckMemory(1, 1)
 	}
 	return nil

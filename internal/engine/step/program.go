@@ -206,7 +206,7 @@ func (p *programTrainer) shareResident(t *Task, concurrent, nodes int) int64 {
 
 func (p *programTrainer) summary(t *Task) string {
 	const text = "a traced step with %d weights; microbatches: %d, exchanges between them: %d\n"
-	return fmt.Sprintf(text, t.Model.NumParams(), p.Main.Microbatches(), t.Exchanges())
+	return fmt.Sprintf(text, t.NumParams(), p.Main.Microbatches(), t.Exchanges())
 }
 
 // notes has only the sizes of the data, since the program alone knows what the samples mean.

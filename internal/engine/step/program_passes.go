@@ -7,7 +7,6 @@ import (
 
 	"github.com/dlnode/dlnode/internal/compute/kernel"
 	"github.com/dlnode/dlnode/internal/compute/pages"
-	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/engine/task"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 )
@@ -61,7 +60,7 @@ func (p *programPasses) stepOf(w *worker) *traced.Step {
 	if mb.kind == a.Kind {
 		return a.program.steps[mb.index]
 	}
-	return p.program.Step(program.Train, t.Plan.Count(t.scheme.inPlan(mb).step))
+	return p.program.Step(p.program.Main.Kind, t.Plan.Count(t.scheme.inPlan(mb).step))
 }
 
 // run ignores the parameters, since the attempt has the whole state.

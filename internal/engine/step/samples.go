@@ -78,7 +78,7 @@ type source struct {
 }
 
 func newSamples(t *Task) *samples {
-	info, width, micro := t.Train.Info(), t.Trained.InputLen(), t.mostInMicrobatch()
+	info, width, micro := t.Train.Info(), t.InputLen(), t.mostInMicrobatch()
 	s := &samples{
 		task: t, indices: make([]int, 0, micro), ids: make([]uint64, micro), weights: make([]float32, micro),
 		x: make([]float32, micro*width), y: make([]float32, micro*info.Target), ctx: context.Background(),
@@ -142,7 +142,7 @@ func (s *samples) load(mb microbatch) error {
 	data := s.data
 	dataset.Prefetch(data, s.task.Backbone.Missing(mb.split(), s.indices))
 	info, n := data.Info(), len(s.indices)
-	nx, ny := s.task.Trained.InputLen(), info.Target
+	nx, ny := s.task.InputLen(), info.Target
 	s.batch = nn.Batch{N: n, X: s.x[:n*nx], Y: s.y[:n*ny], IDs: s.ids[:n]}
 	if dataset.Weights(data) != nil {
 		s.batch.W = s.weights[:n]

@@ -136,7 +136,7 @@ func SumLen(t *Task) int {
 func SumWindows(t *Task) []exact.Window { return t.windows }
 
 // ExchangedLen is SumLen, plus an estimate of the elements that take as long to send as the rows of the sparse tables.
-func ExchangedLen(t *Task) int { return SumLen(t) + t.ExchangedParams() - t.Trained.NumDenseParams() }
+func ExchangedLen(t *Task) int { return SumLen(t) + t.ExchangedParams() - t.DenseLen() }
 
 // maxUpdateSamples returns the largest number of samples of an update.
 func (t *Task) maxUpdateSamples() int {

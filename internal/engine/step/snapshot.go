@@ -127,7 +127,7 @@ func (t *Task) stateTensors(s *State) []checkpoint.Tensor {
 		if t.keepsLast() && s.restored() {
 			prefix = "last/"
 		}
-		all = append(all, tensors.Of(t.Trained, prefix, s.best)...)
+		all = append(all, t.ParamTensors(prefix, s.best)...)
 	}
 	return all
 }
@@ -171,7 +171,7 @@ func overwrite(t *Task, s *State, snap *checkpoint.Snapshot, fillState func(dst,
 		return fmt.Errorf("meta.json: %w", err)
 	}
 	s.setMeta(m)
-	if err := tensors.Copy(s.model().replace(tensors.Of(t.Trained, "", s.params)), snap.Model); err != nil {
+	if err := tensors.Copy(s.model().replace(t.ParamTensors("", s.params)), snap.Model); err != nil {
 		return err
 	}
 	return fillState(t.stateTensors(s), snap.State)
@@ -179,6 +179,9 @@ func overwrite(t *Task, s *State, snap *checkpoint.Snapshot, fillState func(dst,
 
 // LoadModel returns the weights in a checkpoint as one vector, at the offsets of nn.Model.Tensors.
 func (t *Task) LoadModel(snap *checkpoint.Snapshot) ([]float32, error) {
+	if err := t.CheckIsModel(); err != nil {
+		return nil, err
+	}
 	p := make([]float32, t.Model.NumParams())
 	return p, tensors.Copy(tensors.Of(t.Model, "", p), snap.Model)
 }

@@ -30,7 +30,7 @@ const (
 // bit-identical.
 type State struct {
 	Meta
-	params []float32   // the parameter vector of Task.Trained
+	params []float32   // see Task.ParamTensors
 	slots  [][]float32 // the optimizer state: denseSlots vectors for params[:dense], then those for params[dense:]
 	best   []float32   // params of the best epoch, see Task.restore; nil if there is none yet, or the job needs none
 
@@ -115,7 +115,7 @@ func (m *Meta) SavedEpoch() int {
 
 // NewState returns the state at version 0, with all vectors zero.
 func NewState(t *Task) *State {
-	s := &State{dense: t.Trained.NumDenseParams(), averaged: t.averagedTensors()}
+	s := &State{dense: t.DenseLen(), averaged: t.averagedTensors()}
 	s.denseSlots, _ = t.trainer.slotShape(t)
 	s.allocate(t)
 	s.Meta = Meta{
@@ -129,12 +129,12 @@ func NewState(t *Task) *State {
 
 // allocate sets the vectors, and the tables that are parts of them.
 func (s *State) allocate(t *Task) {
-	n, skipped := t.Trained.NumParams(), 0
+	n, skipped := t.ParamsLen(), 0
 	if n > s.dense {
 		const cacheLine = 16 // elements; a row of that length then takes one cache line and not two
 		skipped = -s.dense & (cacheLine - 1)
 	}
-	s.params = pages.Float32s(skipped + n)[skipped:]
+	s.params = pages.Float32s(max(1, skipped+n))[skipped:][:n] // its address identifies even a state without weights
 	s.clearSlots(t)
 }
 

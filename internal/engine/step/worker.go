@@ -102,8 +102,11 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 	return w
 }
 
-// newWorkspace gives the worker a workspace of at most some bytes.
+// newWorkspace gives the worker a workspace of at most some bytes, if the task has layers.
 func (w *worker) newWorkspace(bytes int) {
+	if w.task.Program != nil {
+		return
+	}
 	samples, length := w.task.passShape(w.fused.fusion)
 	w.ws = w.task.Trained.NewLimitedWorkspace(samples, length, bytes)
 	w.ws.Quantized = w.engine.quantized
@@ -172,13 +175,15 @@ func (w *worker) load(mb microbatch) (err error) {
 // prefetchSamples makes the matrix products of the current microbatch prefetch the samples of mb into the CPU caches. It reports whether
 // they are in memory; if not, it prefetches nothing.
 func (w *worker) prefetchSamples(mb microbatch) (inMemory bool) {
-	if mb == (microbatch{}) {
-		w.ws.Prefetch(nil)
-		return false
+	var places [][]byte
+	if mb != (microbatch{}) {
+		w.current.plan(mb)
+		places = w.current.places
 	}
-	w.current.plan(mb)
-	w.ws.Prefetch(w.current.places)
-	return len(w.current.places) > 0
+	if w.ws != nil { // a program has no workspace
+		w.ws.Prefetch(places)
+	}
+	return len(places) > 0
 }
 
 // fetch loads microbatch mb, and starts prefetching then if that is worthwhile.

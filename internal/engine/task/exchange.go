@@ -13,5 +13,5 @@ func (t *Task) UsualRowElements() (n int) {
 // sparse tables, that is the number of trained parameters.
 func (t *Task) ExchangedParams() int {
 	// A row is sent once, with about a third of the bytes that its weights would take in the two phases of an all-reduce.
-	return t.Trained.NumDenseParams() + t.UsualRowElements()/3
+	return t.DenseLen() + t.UsualRowElements()/3
 }

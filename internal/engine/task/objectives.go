@@ -40,7 +40,11 @@ func (t *Task) Objectives() (all []Objective) {
 }
 
 // Outputs returns the outputs of the model, each with its task and the rule by which it predicts classes or labels.
+// A program has none.
 func (t *Task) Outputs() []recipe.Output {
+	if t.Program != nil {
+		return nil
+	}
 	all := recipe.Outputs(&t.Job.Maths, t.Train.Info(), t.Model)
 	for i := range all {
 		all[i].Decision = t.decisions[i]

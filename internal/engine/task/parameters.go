@@ -63,6 +63,9 @@ func (t *Task) holdsFrozen() bool {
 
 // InitParams initializes the whole model randomly. params receives the parameters of the trained part.
 func (t *Task) InitParams(params []float32) {
+	if t.Program != nil { // its weights start at zero, unless a file has them
+		return
+	}
 	if t.Trained == t.Model {
 		drawParams(t.Model.InitParts(t.Job.Seed, params, nil))
 		return
@@ -96,7 +99,44 @@ func (t *Task) TakeTensors(params []float32, src []checkpoint.Tensor) error {
 
 // vectorTensors lists the tensors of the backbone and of params.
 func (t *Task) vectorTensors(params []float32) []checkpoint.Tensor {
-	return append(t.Backbone.Tensors(), tensors.Of(t.Trained, "", params)...)
+	return append(t.Backbone.Tensors(), t.ParamTensors("", params)...)
+}
+
+// ParamTensors lists the tensors in the parameter vector of a state, with a prefix before each name.
+func (t *Task) ParamTensors(prefix string, params []float32) []checkpoint.Tensor {
+	if t.Program != nil {
+		return namedIn(params, prefix+weightsPrefix, t.Program.Weights)
+	}
+	return tensors.Of(t.Trained, prefix, params)
+}
+
+// ParamsLen returns the length of that vector.
+func (t *Task) ParamsLen() int {
+	if t.Program != nil {
+		return t.Program.WeightsLen()
+	}
+	return t.Trained.NumParams()
+}
+
+// DenseLen returns the length of its part before the sparse tables.
+func (t *Task) DenseLen() int {
+	return t.ParamsLen() - (t.Trained.NumParams() - t.Trained.NumDenseParams())
+}
+
+// NumParams returns the number of weights, without the frozen variables of a program.
+func (t *Task) NumParams() int {
+	if t.Program != nil {
+		return t.Program.NumWeights()
+	}
+	return t.Model.NumParams()
+}
+
+// InputLen returns the number of values that the trained part takes for a sample.
+func (t *Task) InputLen() int {
+	if t.Program != nil {
+		return t.Train.Info().InputLen()
+	}
+	return t.Trained.InputLen()
 }
 
 // FrozenTensors lists the tensors that are outside the state, without copying.

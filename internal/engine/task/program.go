@@ -12,15 +12,14 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/engine/traced"
 	"github.com/dlnode/dlnode/internal/format/field"
-	"github.com/dlnode/dlnode/internal/recipe"
 	"github.com/dlnode/dlnode/job"
 	"github.com/dlnode/dlnode/nn"
 	"github.com/dlnode/dlnode/optim"
 	"github.com/dlnode/dlnode/shard"
 )
 
-// A job with a program has no layers. Its Task.Model only describes the samples and holds the weights, so that loading,
-// saving and copying a state are the same as for any other model. Nothing may compute it.
+// A job with a program has no layers, so its Task.Model is empty. The program lists the tensors of the state: see
+// Task.ParamTensors.
 
 // ErrTraced is returned for any use of a model with a program, other than training.
 var ErrTraced = errors.New("this model is a traced step, which dlnode can only train; " +
@@ -34,28 +33,12 @@ func (t *Task) CheckIsModel() error {
 	return nil
 }
 
-// weightsOnly is the one layer of such a model.
-type weightsOnly struct {
-	nn.Custom
-	weights []nn.WeightSpec
-	outputs int
-}
-
-func (*weightsOnly) Kind() string    { return "program" }
-func (*weightsOnly) Validate() error { return nil }
-
-func (l *weightsOnly) Function([]int) (*nn.Function, error) {
-	forward := func([][]float32, []float32, []float32) { panic("task: " + ErrTraced.Error()) }
-	backward := func(weights [][]float32, x, y, _, _ []float32, _ [][]float32) { forward(weights, x, y) }
-	return &nn.Function{Output: []int{l.outputs}, Weights: l.weights, Forward: forward, Backward: backward}, nil
-}
-
 // buildProgram is buildModel for a job with a program. It compiles that, unless the task has it already.
 func (t *Task) buildProgram() error {
 	if t.evaluates {
 		return ErrTraced
 	}
-	j, info := t.Job, t.Train.Info()
+	j := t.Job
 	t.Plan = shard.Plan{N: t.Train.Len(), Global: min(j.Batch.Global, t.Train.Len()), Seed: j.Seed}
 	t.Plan.Micro, t.Plan.Unshuffled = min(j.Batch.Microbatch, t.Plan.Global), j.Shuffle == job.ShuffleNone
 	if t.Validation != nil {
@@ -71,18 +54,8 @@ func (t *Task) buildProgram() error {
 		return err
 	}
 
-	layer := &weightsOnly{Custom: nn.NewCustom(), outputs: max(1, info.Target)} // a model needs some
-	layer.Name = weightsLayer
-	for _, w := range t.Program.Weights {
-		layer.weights = append(layer.weights, nn.WeightSpec{Name: w.Name, Shape: w.Shape, Initializer: "zeros"})
-	}
-	t.spec = nn.Spec{Layers: []nn.LayerSpec{layer}, Loss: recipe.AnyTargetLoss} // a model needs one
-	t.decisions = []nn.Decision{{}}
-	model, err := nn.Build(t.spec, []int{info.InputLen()}, nn.Target{Len: layer.outputs})
-	if err != nil {
-		return j.Blame("program.steps", err)
-	}
-	t.Model, t.Trained = model, model
+	t.Model = &nn.Model{}
+	t.Trained = t.Model
 	return t.Plan.Validate()
 }
 
@@ -104,8 +77,8 @@ func (t *Task) setProgramRate() error {
 
 // The names of a program's variables in checkpoints and weights files begin with these.
 const (
-	weightsLayer = "model"
-	othersPrefix = slotPrefix + "state/"
+	weightsPrefix = "model/"
+	othersPrefix  = slotPrefix + "state/"
 )
 
 // compileProgram sets Program, which must have a step for each batch of stored samples.
@@ -123,13 +96,14 @@ func (t *Task) compileProgram() error {
 			LargestFed:  t.Feed.LargestBatch,
 			Numerics:    numerics.Of(t.Job.Numerics),
 			Pooled:      t.Job.Batch.Pooled,
+			MayOnlyTest: t.Feed.Calls,
 		})
 		if err != nil {
 			return err
 		}
 	}
 	training := shard.EvalPlan{N: t.Plan.N, Micro: t.Plan.Global}
-	return cmp.Or(t.checkSteps(program.Train, training), t.checkSteps(program.Test, t.TestBatches()))
+	return cmp.Or(t.checkSteps(t.Program.Main.Kind, training), t.checkSteps(program.Test, t.TestBatches()))
 }
 
 func (t *Task) checkSteps(kind program.Kind, batches shard.EvalPlan) error {
@@ -182,12 +156,14 @@ func (t *Task) checkLogs() error {
 
 // ProgramTensors lists the tensors in the two vectors of a program's state, under their names in a checkpoint.
 func ProgramTensors(p *traced.Program, s traced.State) (weights, others []checkpoint.Tensor) {
-	list := func(prefix string, all []traced.Stored, vector []float32) (named []checkpoint.Tensor) {
-		for _, x := range all {
-			data := vector[x.Off:][:x.Len]
-			named = append(named, checkpoint.Tensor{Name: prefix + x.Name, Shape: x.Shape, Data: data})
-		}
-		return named
+	return namedIn(s.Weights, weightsPrefix, p.Weights), namedIn(s.Others, othersPrefix, p.Others)
+}
+
+// namedIn lists some variables as slices of their vector, with a prefix before each name.
+func namedIn(vector []float32, prefix string, all []traced.Stored) (named []checkpoint.Tensor) {
+	for _, x := range all {
+		data := vector[x.Off:][:x.Len:x.Len]
+		named = append(named, checkpoint.Tensor{Name: prefix + x.Name, Shape: x.Shape, Data: data})
 	}
-	return list(weightsLayer+"/", p.Weights, s.Weights), list(othersPrefix, p.Others, s.Others)
+	return named
 }

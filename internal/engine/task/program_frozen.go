@@ -14,7 +14,7 @@ import (
 // state, whose memory they share, and are the shared base of its checkpoint.
 
 // frozenName returns the name of a frozen variable in checkpoints and weights files.
-func frozenName(f traced.FrozenTensor) string { return weightsLayer + "/" + f.Name }
+func frozenName(f traced.FrozenTensor) string { return weightsPrefix + f.Name }
 
 // NewFrozenTensors allocates the frozen variables of a program, for [ReadProgramTensors].
 func NewFrozenTensors(p *traced.Program) (all []checkpoint.Tensor, err error) {

@@ -41,7 +41,7 @@ type Task struct {
 
 	Program *traced.Program // from which package step makes its trainer; nil for layers: see program.go
 
-	Model     *nn.Model          // the whole model
+	Model     *nn.Model          // the whole model; empty for a program
 	Backbone  *backbone.Backbone // the frozen first layers of Model; nil if there are none, or their features can't be cached
 	Trained   *nn.Model          // the part of Model whose parameters are in the training state
 	Optimizer optim.Optimizer    // updates Trained, except for its sparse tables
@@ -359,7 +359,7 @@ func InvalidSample(cause error) error { return SampleError{cause} }
 // CheckSample returns a SampleError if a sample or its label is invalid for the model.
 func (t *Task) CheckSample(x, y []float32) error {
 	err := cmp.Or(t.Model.CheckInput(x), t.Model.CheckTokens(x))
-	if err == nil && len(y) > 0 { // arrays may lack targets
+	if err == nil && len(y) > 0 && t.Program == nil { // arrays may lack targets, and a program reads none
 		err = t.Model.CheckTarget(y)
 	}
 	if err != nil {

@@ -45,11 +45,11 @@ func (v *variable) frozenInput(all []floats.Values) program.Tensor {
 	return t
 }
 
-// compileCall compiles a function that takes some slots, among which may be frozen variables of 16 bits.
+// compileCall compiles a function that takes some slots, among which may be variables of 16 bits.
 func (p *Program) compileCall(f *program.Function, args []divide.Slot, options fast.Options) *fast.Plan {
 	options.Stored = map[int]program.Storage{}
 	for i, slot := range args {
-		if !slot.IsLocal && slot.Index < len(p.variables) {
+		if !slot.IsLocal && slot.Index < len(p.variables) && p.variables[slot.Index].Storage.IsHalf() {
 			options.Stored[i] = p.variables[slot.Index].Storage
 		}
 	}

@@ -71,7 +71,7 @@ type builder struct {
 	*graph
 	memory  *deviceMemory
 	program *Program
-	state   []device.Value // the variables as they are stored
+	state   []device.Value // the variables as they are stored, but widened
 	err     error
 }
 
@@ -79,7 +79,10 @@ func (r *Resident) build(key graphKey) (_ *graph, err error) {
 	g := &graph{graphKey: key, steps: key.stepsOf(), works: map[int]device.Work{}}
 	b := &builder{graph: g, memory: &r.deviceMemory, program: r.program}
 	for i, v := range r.program.variables { // so place i is variable i
-		b.state = append(b.state, b.load(place{area: inState, offset: int(r.variables.offsets[i])}, v.Shape, 1))
+		b.state = append(b.state, b.load(place{area: inState, offset: int(r.variables.offsets[i])}, v.deviceShape(), 1))
+	}
+	for i, held := range b.state {
+		b.state[i] = b.widened(&r.program.variables[i], held)
 	}
 	b.sections = []section{{}}
 	if key.purpose == forPasses {

@@ -124,7 +124,7 @@ func (s *Step) spoilsWeights(results []program.Tensor) bool {
 		if s.keeps[i] {
 			continue
 		}
-		if s.program.variables[i].Role == program.Trainable && slices.ContainsFunc(results[0].Float64s(), math.IsNaN) {
+		if v := &s.program.variables[i]; v.Role == program.Trainable && v.hasNaN(results[0]) {
 			return true
 		}
 		results = results[1:]

@@ -63,13 +63,13 @@ func (p *Probe) Bytes() int64 {
 	for _, shape := range p.Main.Batch {
 		samples += 2 * int64(StoredLen(shape)) // as it is read, and as a tensor
 	}
-	vectors := int64(lenOf(p.Weights)) + int64(p.OthersLen()) + 3*int64(p.GradientLen()) + samples
+	vectors := int64(p.WeightsLen()) + int64(p.OthersLen()) + 3*int64(p.GradientLen()) + samples
 	return 4*vectors + p.FrozenBytes() + n.Node + n.Exchanged + n.Thread + int64(p.Main.Microbatches())*n.Pass
 }
 
 // NewState returns a state of zeros.
 func (p *Program) NewState() State {
-	return State{make([]float32, lenOf(p.Weights)), make([]float32, p.OthersLen())}
+	return State{make([]float32, p.WeightsLen(), max(1, p.WeightsLen())), make([]float32, p.OthersLen())}
 }
 
 // Run replaces a state by the next one, and returns the logs. batch has the shapes of Main.Batch. team and stop are as

@@ -37,6 +37,8 @@ type Config struct {
 	// Pooled is the most batches of a state change if the job pools them, and otherwise 0. Microbatch is then Batch.
 	Pooled int
 
+	MayOnlyTest bool // the file may lack train steps
+
 	isProbe bool
 }
 
@@ -52,7 +54,7 @@ type Program struct {
 	Windows []Window
 	// Scalars names the elements of the logs of all steps. The loss is the first, if there is one.
 	Scalars []string
-	// Main is the step for a full training batch.
+	// Main is the step for a full training batch, or the test step of that size if the program only tests.
 	Main *Step
 
 	config      Config
@@ -107,7 +109,11 @@ func newDivided(file *program.File, c Config) (*Program, error) {
 	if p.steps, err = p.divideAll(file.Steps); err != nil {
 		return nil, err
 	}
-	if p.Main = p.Step(program.Train, c.Batch); p.Main == nil {
+	p.Main = p.Step(program.Train, c.Batch)
+	if c.MayOnlyTest && !slices.ContainsFunc(p.steps, func(s *Step) bool { return s.Kind == program.Train }) {
+		p.Main = p.Step(program.Test, c.Batch)
+	}
+	if p.Main == nil {
 		return nil, NoStepError(program.Train, c.Batch)
 	}
 	if !c.isProbe { // spot checks compute it on the dataset, also with a feed

@@ -51,8 +51,9 @@ func NewResident(p *Program, d device.Device, c Checksummer) *Resident {
 	return &Resident{program: p, device: d, checksums: c, deviceMemory: newDeviceMemory(p)}
 }
 
+// is reports whether two states have the same memory. A state without weights needs a capacity for that.
 func (s State) is(other State) bool {
-	return len(s.Weights) > 0 && len(other.Weights) > 0 && &s.Weights[0] == &other.Weights[0]
+	return cap(s.Weights) > 0 && cap(other.Weights) > 0 && &s.Weights[:1][0] == &other.Weights[:1][0]
 }
 
 // Lost returns the failure of the device by which the variables of a state are lost, or nil. The vectors of a lost
@@ -112,7 +113,7 @@ func (r *Resident) fetch() error {
 			continue
 		}
 		data := tensors.Bytes(v.of(r.held))
-		if v.Shape.Type != program.Float32 {
+		if v.isSpread() {
 			data = make([]byte, v.Shape.Bytes())
 			converted[v] = data
 		}
@@ -143,7 +144,7 @@ func (r *Resident) hold(s State) error {
 	r.drop(nil)
 	for i := range r.program.variables {
 		if v := &r.program.variables[i]; !v.isFrozen() {
-			r.device.Write(r.variable(i), v.load(v.of(s)).Data)
+			r.device.Write(r.variable(i), v.deviceBytes(v.of(s)))
 		}
 	}
 	r.held = s
@@ -152,6 +153,17 @@ func (r *Resident) hold(s State) error {
 		r.drop(err)
 	}
 	return err
+}
+
+// deviceBytes returns what a device holds of a variable, given its elements in a vector.
+func (v *variable) deviceBytes(elements []float32) []byte {
+	switch {
+	case v.isSpread():
+		return v.load(elements).Data
+	case v.Storage == program.Packed:
+		return v.packedBytes(elements)
+	}
+	return tensors.Bytes(elements)
 }
 
 // verifyCopy fails unless the vectors of the held state have the checksums of the device's copy.
@@ -262,7 +274,7 @@ func (r *Resident) vectorOf(part vectorRange) device.Vector {
 		v := &r.program.variables[i]
 		lo, hi := max(part.lo, v.off), min(part.hi, v.off+v.len)
 		if v.isWeight() == part.isWeights && lo < hi {
-			size := v.Shape.Bytes() / v.len
+			size := r.variable(i).Bytes / v.len
 			buffer := r.variable(i).Slice(size*(lo-v.off), size*(hi-lo))
 			vector.Parts = append(vector.Parts, device.Part{Buffer: buffer, IsBytes: size == 1})
 		}

@@ -51,7 +51,7 @@ type deviceMemory struct {
 func newDeviceMemory(p *Program) (m deviceMemory) {
 	var shapes []program.Shape
 	for _, v := range p.variables {
-		shapes = append(shapes, v.Shape)
+		shapes = append(shapes, v.deviceShape())
 	}
 	m.variables, m.arguments = newLayout(shapes), newLayout(append(slices.Clip(shapes), program.Bool.Of()))
 	m.arguments.place(m.isFirstSlot())
@@ -88,8 +88,13 @@ func (s sizes) max(other sizes) sizes {
 	return s
 }
 
-func (m *deviceMemory) variable(i int) device.Buffer {
-	return m.buffers[inState].Slice(int(m.variables.offsets[i]), m.variables.shapes[i].Bytes())
+// variable returns the memory of a variable. That of a packed one ends with the same zeros as in a vector.
+func (r *Resident) variable(i int) device.Buffer {
+	bytes := r.variables.shapes[i].Bytes()
+	if v := &r.program.variables[i]; v.Storage == program.Packed {
+		bytes = 4 * v.len
+	}
+	return r.buffers[inState].Slice(int(r.variables.offsets[i]), bytes)
 }
 
 // window returns the rows of a window in an area whose elements have some size, from one of them on.

@@ -36,7 +36,7 @@ func (b *builder) update() {
 	if b.purpose == forUpdate {
 		for i, next := range variables {
 			if !s.keeps[i] || slots[i] != b.state[i] {
-				b.Store(i, next)
+				b.Store(i, b.narrowed(&b.program.variables[i], next))
 			}
 		}
 		return

@@ -218,7 +218,9 @@ func (s *Step) compile() error {
 		}
 		s.compute = append(s.compute, variants)
 	}
-	s.compileUpdate()
+	if err := s.compileUpdate(); err != nil {
+		return s.failure(err)
+	}
 	s.placeShared()
 	s.placeLocal()
 	if err := s.needs().check(); err != nil {
@@ -287,13 +289,14 @@ func (s *Step) measureMessages() error {
 
 // compileUpdate lets the update write the variables in place, if nothing can fail once it has begun. That saves a copy
 // of the state, and most of the traffic to the memory. The assertions are then checked first, by a plan of their own.
-func (s *Step) compileUpdate() {
+func (s *Step) compileUpdate() (err error) {
 	whole := s.plan.Update.Function
 	mayFail := len(s.program.guards) > 0 || slices.ContainsFunc(whole.Ops, func(op program.Op) bool {
 		return fast.HasLoop(&op)
 	})
 	changing, options := *whole, fast.Options{Replaces: map[int]int{}}
-	changing.Outputs, s.isInPlace = nil, make([]bool, len(s.keeps))
+	changing.Ops, changing.Outputs, s.isInPlace = slices.Clip(whole.Ops), nil, make([]bool, len(s.keeps))
+	values := len(whole.Shapes())
 	for i, value := range whole.Outputs {
 		if i < len(s.keeps) && s.keeps[i] {
 			continue
@@ -301,6 +304,11 @@ func (s *Step) compileUpdate() {
 		if i < len(s.keeps) && !mayFail && s.program.variables[i].isReadInPlace() {
 			if input := slices.Index(s.plan.Update.Args, divide.Slot{Index: i}); input >= 0 {
 				s.isInPlace[i], options.Replaces[len(changing.Outputs)] = true, input
+			}
+		}
+		if i < len(s.keeps) && s.program.variables[i].isNarrowed() {
+			if value, err = s.program.variables[i].appendNarrowing(&changing, &values, value); err != nil {
+				return err
 			}
 		}
 		changing.Outputs = append(changing.Outputs, value)
@@ -316,4 +324,5 @@ func (s *Step) compileUpdate() {
 		changing.Outputs = changing.Outputs[len(changing.Outputs)-len(s.assertions):]
 		s.precheck = s.program.compileCall(&changing, s.plan.Update.Args, fast.Options{})
 	}
+	return nil
 }

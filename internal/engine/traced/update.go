@@ -74,7 +74,7 @@ func (u *Updater) update(s *Step, start Start, o Outcome, parallel ParallelFor) 
 	}
 	inputs := operands(nil, s.plan.Update.Args, slots, nil)
 	for output, input := range s.replaces {
-		results[output] = inputs[input]
+		results[output] = program.Tensor{Shape: s.results.shapes[output], Data: inputs[input].Data}
 	}
 	if s.precheck != nil {
 		if err := u.runChecked(s, s.precheck, inputs, results[len(results)-len(s.assertions):]); err != nil {

@@ -20,7 +20,7 @@ const quickHashBytes = 1 << 30
 const forModelHash = "the SHA-256 of the saved model"
 
 // modelBytes returns the size of the model in float32.
-func (a *agent) modelBytes() int64 { return 4 * int64(a.task.Model.NumParams()) }
+func (a *agent) modelBytes() int64 { return 4 * int64(a.task.NumParams()) }
 
 func (a *agent) hashesQuickly() bool { return a.modelBytes() <= a.cfg.quickHashBytes }
 

@@ -87,7 +87,7 @@ func (a *agent) observerBytes() int64 {
 // freeMemory returns the garbage that a large model has left to the operating system. It is called after a state was loaded or replaced.
 // The collector would not notice by itself, because a step allocates almost nothing.
 func (a *agent) freeMemory() {
-	if 4*int64(a.task.Model.NumParams()) > step.LargeState/8 {
+	if 4*int64(a.task.NumParams()) > step.LargeState/8 {
 		debug.FreeOSMemory()
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dlnode/dlnode/internal/compute/program"
 	"github.com/dlnode/dlnode/internal/engine/step"
 	"github.com/dlnode/dlnode/internal/testutil/testjobs"
 )
@@ -12,11 +13,13 @@ import (
 // deviceWorkloads returns a workload for each kind of program.
 func deviceWorkloads(t *testing.T) []*Workload {
 	t.Helper()
+	calls := testjobs.Traced{Fed: true, Calls: true, Evaluates: true, Storage: program.BFloat16, Epochs: 12}
 	return append(tracedWorkloads(t),
 		tensorWorkload(t, testjobs.Traced{Fed: true, Epochs: 8}),
 		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 3, Epochs: 12}),
 		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 2, Coupled: true, Epochs: 10}),
 		tensorWorkload(t, testjobs.Traced{Fed: true, Pooled: 4, Epochs: 14, More: "sync: {local_steps: 1, bits: 6}"}),
+		tensorWorkload(t, calls),
 	)
 }
 

@@ -3,13 +3,13 @@ package testjobs
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/compute/program"
@@ -35,6 +35,12 @@ type Traced struct {
 	Features int  // of a sample; 0 means a few
 	Epochs   int
 	More     string // further lines of the job file
+
+	// Storage is that of the weights and the velocity. If it is set, the integers are packed.
+	Storage program.Storage
+
+	// Evaluates says that every second call has only a validation, and the others only training. It needs Calls.
+	Evaluates bool
 
 	// Spike is 0, or the factor of every fifth gradient. The elements of all gradients are then clipped.
 	Spike float64
@@ -116,19 +122,24 @@ checkpoint: {every_steps: 5}
 }
 
 func (tr Traced) writeZeros(path string) error {
-	entry := func(name string, shape ...int) safetensors.Entry {
-		return safetensors.Entry{Name: name, DType: floats.F32, Shape: shape}
+	var entries []safetensors.Entry
+	for _, v := range tr.Variables() {
+		name, shape := "optimizer/state/", v.Shape.Dims
+		if v.Role == program.Trainable || v.Role == program.Weight {
+			name = "model/"
+		}
+		switch {
+		case v.Storage.IsHalf():
+			shape = program.Words(v.Shape).Dims
+		case v.Storage == program.Packed:
+			shape = []int{v.Shape.Bytes() / 4}
+		case v.Shape.Type != program.Float32 || len(shape) == 0:
+			shape = []int{traced.StoredLen(v.Shape)}
+		}
+		name += strings.ReplaceAll(v.Name, "/", "_")
+		entries = append(entries, safetensors.Entry{Name: name, DType: floats.F32, Shape: shape})
 	}
-	prefix, size := safetensors.Prefix([]safetensors.Entry{
-		entry("model/trainable_0", tr.features(), fedClasses),
-		entry("model/weight_0", tr.features()),
-		entry("optimizer/state/optimizer_0", tr.features(), fedClasses),
-		entry("optimizer/state/optimizer_1", 1),
-		entry("optimizer/state/optimizer_2", binary.Size(int64(0))),
-		entry("optimizer/state/seed_0", binary.Size([3]uint64{})),
-		entry("optimizer/state/metric_0", 1),
-		entry("optimizer/state/metric_1", binary.Size(int32(0))),
-	}, nil)
+	prefix, size := safetensors.Prefix(entries, nil)
 	return os.WriteFile(path, append(prefix, make([]byte, int(size)-len(prefix))...), 0o600)
 }
 
@@ -169,8 +180,19 @@ func (tr Traced) Batches() ([][]byte, error) {
 
 // labels returns those of the batches of a whole run with a feed.
 func (tr Traced) labels() (all []batches.Label) {
+	evaluates := true
 	for _, b := range (Fed{Training: true, Validation: true, Epochs: tr.Epochs, Seed: 5}).draw() {
-		all = append(all, b.Label)
+		endsEpoch := b.Has(batches.Validates) && b.Has(batches.IsLast)
+		if tr.Calls && !b.Has(batches.Validates) {
+			b.Samples = min(b.Samples, TracedBatch)
+		}
+		switch {
+		case !tr.Evaluates, evaluates == b.Has(batches.Validates):
+			all = append(all, b.Label)
+		case endsEpoch:
+			all = append(all, batches.Label{Flags: b.Flags})
+		}
+		evaluates = evaluates != endsEpoch
 	}
 	return all
 }

@@ -20,7 +20,7 @@ const (
 // Variables describes the state of the program.
 func (tr Traced) Variables() []program.Variable {
 	kernel, scalar := program.Float32.Of(tr.features(), fedClasses), program.Float32.Of()
-	return []program.Variable{
+	all := []program.Variable{
 		kernelVariable:     {Name: "trainable/0", Shape: kernel, Role: program.Trainable},
 		movingMeanVariable: {Name: "weight/0", Shape: program.Float32.Of(tr.features()), Role: program.Weight},
 		velocityVariable:   {Name: "optimizer/0", Shape: kernel, Role: program.Optimizer},
@@ -30,6 +30,15 @@ func (tr Traced) Variables() []program.Variable {
 		totalVariable:      {Name: "metric/0", Shape: scalar, Role: program.Metric},
 		countVariable:      {Name: "metric/1", Shape: program.Int32.Of(), Role: program.Metric},
 	}
+	if tr.Storage != "" {
+		for _, i := range []int{kernelVariable, movingMeanVariable, velocityVariable} {
+			all[i].Storage = tr.Storage
+		}
+		for _, i := range []int{iterationsVariable, seedVariable, countVariable} {
+			all[i].Storage = program.Packed
+		}
+	}
+	return all
 }
 
 // Step returns a step of the program: a linear classifier with a squared error, noise and momentum. Its logs are the

@@ -1,8 +1,10 @@
 """The variables of a tensor program, and the form that they have in checkpoints, where all tensors are float32.
 
-A frozen variable is only in the initial state, and there it has its own type.
+A variable with a storage is a vector with its bytes there. A frozen one is only in the initial state, where it has its
+own type and shape.
 """
 
+import math
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
@@ -14,6 +16,9 @@ Arrays = dict[str, Any]  # by the names of the state
 
 FROZEN = "frozen"  # the role of a weight that no step of a run changes
 WEIGHT_ROLES = "trainable", "weight", FROZEN
+
+HALF_STORAGES = "bfloat16", "float16"  # the arrays of such a variable have its bits as int16
+PACKED = "packed"  # the storage of a variable that is no float of 16 or 32 bits
 
 LATER_STEP = 37  # at which schedules and warm-ups differ from their start
 
@@ -40,12 +45,24 @@ class Entry(NamedTuple):
     variable: Any  # of the framework, or a Held
     label: str  # for messages
     is_learning_rate: bool  # whether the job gives it its value
-    storage: str = ""  # "bfloat16" or "float16" for a frozen variable of that type, whose arrays have its bits as int16
+    storage: str = ""  # without one, each byte of another type than float32 takes an element of a checkpoint
+
+    @property
+    def is_half(self) -> bool:
+        return self.storage in HALF_STORAGES
+
+    @property
+    def array_type(self) -> str:
+        return "int16" if self.is_half else self.dtype
+
+    @property
+    def array_bytes(self) -> int:
+        return int(math.prod(self.shape)) * np.dtype(self.array_type).itemsize
 
 
 def entry_of(name: str, role: str, dtype: str, shape: tuple[int, ...], label: str) -> Entry:
-    """Return the entry for a tensor of any type. One of 16 bits keeps these only if it is frozen."""
-    storage = dtype if role == FROZEN and TYPES[dtype] != dtype else ""
+    """Return the entry for a tensor of any type, which the nodes store in that type."""
+    storage = dtype if dtype in HALF_STORAGES else "" if dtype == "float32" else PACKED
     return Entry(name, role, TYPES[dtype], shape, None, label, False, storage)
 
 
@@ -53,17 +70,35 @@ def stored_name(entry: Entry) -> str:
     return ("model/" if entry.role in WEIGHT_ROLES else "optimizer/state/") + entry.name.replace("/", "_")
 
 
+def stored_shape(entry: Entry) -> tuple[int, ...]:
+    if entry.role == FROZEN or entry.array_type == "float32":
+        return tuple(map(int, entry.shape)) or (1,)
+    return ((entry.array_bytes + 3) // 4 if entry.storage else entry.array_bytes,)
+
+
 def encoded(entry: Entry, value: Any) -> Any:
-    """Return the stored form of a value. A variable of another type than float32 has an element for each byte."""
-    if entry.storage:
-        return np.atleast_1d(np.ascontiguousarray(value).view("int16"))
-    array = np.atleast_1d(np.ascontiguousarray(value, entry.dtype))
-    return array if entry.dtype == "float32" else array.ravel().view("uint8").astype("float32")
+    """Return the stored form of a value."""
+    array = np.atleast_1d(np.ascontiguousarray(value, entry.array_type))
+    if entry.role == FROZEN or entry.array_type == "float32":
+        return array
+    raw = array.ravel().view("uint8")
+    if not entry.storage:
+        return raw.astype("float32")
+    return (np.pad(raw, (0, -raw.size % 4)) if raw.size % 4 else raw).view("float32")
 
 
 def decoded(entry: Entry, stored: Any) -> Any:
-    array = stored if entry.dtype == "float32" else stored.astype("uint8").view(entry.dtype)
-    return array.reshape(entry.shape)
+    if entry.array_type != "float32":
+        raw = stored.view("uint8")[: entry.array_bytes] if entry.storage else stored.astype("uint8")
+        stored = raw.view(entry.array_type)
+    return stored.reshape(entry.shape)
+
+
+def as_seen(entry: Entry, array: Any) -> Any:
+    """Return a value in the type in which a step sees it."""
+    if entry.storage == "bfloat16":
+        return np.asarray(array.astype("int32") << 16).view("float32")
+    return array.view("float16").astype("float32") if entry.is_half else array
 
 
 def with_later_optimizers(entries: Iterable[Entry], state: Arrays, steps: int, moment: float) -> Arrays:

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from dlnode._graph._file import as_text
-from dlnode._graph._state import FROZEN, Arrays, Entry, decoded, stored_name
+from dlnode._graph._state import FROZEN, Arrays, Entry, as_seen, decoded, stored_name
 from dlnode._json import Json
 from dlnode._refusals import TranslationError
 from dlnode._run._child import ProgramError
@@ -47,7 +47,8 @@ def run_step(
     _probe(directory, file, "inputs.safetensors", "results.safetensors")
     results = Vectors(directory / "results.safetensors")
     changing = (entry for entry in entries if entry.role != FROZEN)
-    after = {entry.name: summary(decoded(entry, results.read(stored_name(entry)))) for entry in changing}
+    arrays = ((entry, decoded(entry, results.read(stored_name(entry)))) for entry in changing)
+    after = {entry.name: summary(as_seen(entry, array)) for entry, array in arrays}
     names = [name for name in results.described if name.startswith("log/")]
     return Stepped(after, {name.removeprefix("log/"): summary(results.read(name)) for name in names})
 
@@ -63,6 +64,6 @@ def _probe(directory: Path, file: bytes, *arguments: str) -> Json:
 
 
 def _stored(tensor: Any) -> Any:
-    """Return a batch tensor as a vector. Like a variable, one of another type than float32 has an element per byte."""
+    """Return a batch tensor as a vector. One of another type than float32 has an element per byte."""
     vector = np.ravel(tensor)
     return vector if vector.dtype == np.float32 else vector.view("uint8").astype("float32")

@@ -12,7 +12,7 @@ import numpy as np
 import safetensors
 import safetensors.numpy
 
-from dlnode._graph._state import Entry, encoded, stored_name
+from dlnode._graph._state import FROZEN, Entry, encoded, stored_name, stored_shape
 
 _STORED_TYPES = {"": ("F32", 4), "bfloat16": ("BF16", 2), "float16": ("F16", 2)}  # each with the bytes of an element
 _MOST_HEADER_BYTES = 100_000_000  # that the format allows
@@ -35,7 +35,7 @@ def save_variables(
 
     It takes one value at a time, so that no copy of a whole state is in memory. Unlike NumPy, it knows bfloat16.
     """
-    described = [(stored_name(entry), entry.storage, _stored_shape(entry)) for entry in entries]
+    described = [(stored_name(entry), _stored_type(entry), stored_shape(entry)) for entry in entries]
     described += ((name, "", vector.shape) for name, vector in (vectors or {}).items())
     header, end = {}, 0
     for name, storage, shape in described:
@@ -55,10 +55,8 @@ def save_variables(
         raise OSError(error.errno, error.strerror, str(path)) from error
 
 
-def _stored_shape(entry: Entry) -> tuple[int, ...]:
-    if entry.dtype == "float32":
-        return tuple(map(int, entry.shape)) or (1,)
-    return (int(math.prod(entry.shape)) * np.dtype(entry.dtype).itemsize,)
+def _stored_type(entry: Entry) -> str:
+    return entry.storage if entry.role == FROZEN else ""
 
 
 def load_arrays(path: Path) -> dict[str, Any]:

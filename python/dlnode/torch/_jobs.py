@@ -7,7 +7,6 @@ nothing else of the run (`feed.calls`). So a run serves any call whose values it
 import collections
 import contextlib
 import functools
-import itertools
 import shlex
 import tempfile
 import weakref
@@ -41,10 +40,10 @@ from dlnode.torch._runs._journal import CorruptError, Head, Journal
 from dlnode.torch._runs._lag import Lag
 from dlnode.torch._runs._old_journal import COMPARED_UPDATES, OldJournal
 from dlnode.torch._runs._replay import Replay
-from dlnode.torch._runs._slots import Form, Slot, State
+from dlnode.torch._runs._slots import Form, Slot, State, entries_of
 from dlnode.torch._trace._changes import line_of_change
 from dlnode.torch._trace._results import room_for
-from dlnode.torch._trace._steps import FILLER, Layout, Step, Variable, frozen_among, idle_program
+from dlnode.torch._trace._steps import Layout, Step, Variable, frozen_among
 from dlnode.torch._trace._tensors import bits_of
 from dlnode.torch._updates import Update
 
@@ -449,13 +448,13 @@ class Jobs:
         calls = max(16, _HISTORY_VALUES // (room * (1 + pooled)))
         form = Form(slots, demand.size, largest, room, pooled, plan["batch"]["microbatch"], calls, numerics)
 
-        layout = Layout(form.entries, {variable: i for i, variable in enumerate(demand.variables)}, form.room, pooled)
-        program = as_text(main.encode(layout) if demand.is_training else idle_program(layout, demand.size))
+        entries, places = entries_of(slots), {variable: i for i, variable in enumerate(demand.variables)}
+        program = as_text(main.encode(Layout(entries, places, room, pooled, "train" if demand.is_training else "test")))
         directory = Path(tempfile.mkdtemp(dir=self.workspace.scratch))
         examples = {f"x{number}": _example(array, demand.size) for number, array in enumerate(arrays, 1)}
         store_batch(directory / "example", examples)
-        values = (variable.stored(variable.value, entry) for variable, entry in zip(demand.variables, form.entries))
-        save_variables(directory / _job_file.WEIGHTS, form.entries, itertools.chain(values, [np.zeros(FILLER.shape)]))
+        values = (variable.stored(variable.value, entry) for variable, entry in zip(demand.variables, entries))
+        save_variables(directory / _job_file.WEIGHTS, entries, values)
         _job_file.write_job(directory / "job.yaml", _job(form, plan, program, list(examples)), {})
         form.files = _interrupted.hashes_of_job(directory)
         return self.workspace.add(directory, "torch", 0, version=_interrupted.VERSION, given=form.as_json()), form

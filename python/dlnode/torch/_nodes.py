@@ -11,8 +11,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import numpy as np
-
 from dlnode._data import _blocks
 from dlnode._data._encoding import Flags, Tensors, hash_of
 from dlnode._data._further import Programs
@@ -31,7 +29,7 @@ from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json
 from dlnode.torch._runs._journal import Journal
 from dlnode.torch._runs._slots import Form, Reader, Slot, State
 from dlnode.torch._trace._results import Words
-from dlnode.torch._trace._steps import Layout, Step, Variable, idle_program
+from dlnode.torch._trace._steps import Layout, Step, Variable
 from dlnode.torch._updates import Update
 
 _SAVES_PER_STATE = 16  # the feed has so many times the bytes of the state between two checkpoints that it asks for
@@ -78,7 +76,7 @@ class Nodes:
         self._state: Path | None = None  # at the end of the running epoch
         self._failure: tuple[int, str, int] | None = None  # as in Outcome
 
-        state_bytes = 4 * sum(math.prod(slot.shape) for slot in form.slots)
+        state_bytes = sum(entry.array_bytes for entry in form.entries)
         room = shutil.disk_usage(run.path).free // _SHARE_OF_DISK
         save_bytes = max(_blocks.LEAST_SAVE_BYTES, min(_SAVES_PER_STATE * state_bytes, room))
         self.writer = _blocks.Writer(run.path, _blocks.Layout([], True, True), save_bytes, state_bytes, room)
@@ -124,9 +122,6 @@ class Nodes:
         self._indices = {variable: index for index, variable in enumerate(variables)}
         self._state = self._failure = self.model_hash = None
         self._keys.clear()
-        if not is_training:  # an epoch must begin with a train step
-            program = as_text(idle_program(self.layout, form.size))
-            self._write(self._divided([np.zeros(form.size, "uint8")], form.size, program), Flags.IS_LAST)
 
     def send(self, update: Update, is_last: bool, seed: int | None) -> None:
         """Give the nodes an update, unless an earlier process has."""
@@ -199,7 +194,7 @@ class Nodes:
             self.wait()
         if end not in self.journal.results:
             self._keep_checkpoint()
-            steps = end if self.layout.kind == "train" else 1
+            steps = end if self.layout.kind == "train" else 0
             self.journal.note_reported(
                 {end: self.states.logs_after(self.journal.first_step + steps, self._in_feed(end))}
             )
@@ -209,8 +204,8 @@ class Nodes:
         return reported
 
     def _in_feed(self, end: int) -> int:
-        """Return the number of all batches of the feed up to an update. An evaluation follows an idle step."""
-        return self.journal.head.first_batch + (self.layout.kind == "test") + end
+        """Return the number of all batches of the feed up to an update."""
+        return self.journal.head.first_batch + end
 
     def _keep_checkpoint(self) -> None:
         """Let the feed delete the batches that nobody can ask for any more."""

@@ -108,6 +108,15 @@ def test_an_interrupted_call_resumes_with_them(tmp_path: Path, capsys: Any) -> N
 
 @pytest.mark.long
 @pytest.mark.skipif(sys.platform != "linux", reason="finds processes through /proc")
+@pytest.mark.parametrize("machines", [1, 2])
+def test_a_run_may_have_no_other_variable_and_no_train_step(machines: int) -> None:
+    seed()
+    base = Adapted().base
+    with Cluster(nodes=2, machines=machines) as cluster:
+        for _ in range(2):
+            assert_same(list(cluster.evaluate(lambda ids: base(ids), texts())), list(map(base, texts())), tolerance=0)
+
+
 @pytest.mark.usefixtures("hosts")
 def test_they_reach_hosts() -> None:
     compare(train_twice, hosts=test_kills.HOSTS[:2])

@@ -102,6 +102,22 @@ def test_trained_weights_keep_their_type(dtype: torch.dtype, tmp_path: Path) -> 
     assert {state["momentum_buffer"].dtype for state in optimizer.state.values()} == {dtype}
 
 
+@pytest.mark.parametrize("dtype", [*HALVES, torch.bool, torch.int64, torch.float64])
+def test_a_variable_takes_only_its_own_bytes(dtype: torch.dtype, tmp_path: Path) -> None:
+    """The step has no weight of float32, and an odd number of elements."""
+    first = torch.arange(10001).remainder(3).to(dtype)
+    stored = first.clone()
+
+    def step(_: torch.Tensor) -> None:
+        stored.copy_(stored.roll(1))
+
+    with Cluster(dir=tmp_path) as cluster:
+        list(cluster.train(step, torch.zeros(2, 1)))
+        with safe_open(next(tmp_path.glob("fit-*/start.safetensors")), "pt") as file:
+            assert sum(file.get_tensor(name).nbytes for name in file.keys()) == -(-first.nbytes // 4) * 4
+    assert stored.dtype == dtype and torch.equal(stored, first.roll(2))
+
+
 def test_adamw_on_bfloat16_follows_pytorch() -> None:
     """The gradient is exact in bfloat16. PyTorch also rounds within the update, so a few last bits may differ."""
 

@@ -15,10 +15,11 @@ from typing import Any
 
 import pytest
 import torch
+from dlnode._run._tensors import save_variables as save
 from dlnode.torch import Cluster, _jobs, _nodes
 from dlnode.torch._runs import _finished, _replay
 from dlnode.torch._runs._journal import Head, Journal
-from dlnode.torch._runs._slots import Form
+from dlnode.torch._runs._slots import Form, old_entries_of
 from dlnode.torch._trace._steps import Step
 from loops import Eager, assert_same, batches, seed
 from processes import descendants, open_process
@@ -108,9 +109,7 @@ def trained(monkeypatch: Any) -> Callable[[], int]:
     take, logs = _nodes.Nodes._take_logs, list[Any]()
 
     def noting(nodes: Any, new: list[Any]) -> None:
-        logs.extend(
-            log for log in new if not log.get("validation") and not all(log["values"])
-        )  # an idle step has only ones
+        logs.extend(log for log in new if not log.get("validation"))
         take(nodes, new)
 
     def count() -> int:
@@ -320,6 +319,8 @@ def test_a_call_that_is_not_the_pooled_one_of_785c273_follows_the_present_rules(
 def test_a_call_of_release_785c273_resumes(tmp_path: Path, capsys: Any, monkeypatch: Any) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(Form, "is_old", True)  # so its batches have the hashes of that release
+        patch.setattr(_jobs, "entries_of", old_entries_of)
+        patch.setattr(_jobs, "save_variables", lambda path, entries, values: save(path, entries, [*values, 0.0]))
         Script().interrupt(tmp_path, 1, 5)
     run = as_of_785c273(tmp_path)
     capsys.readouterr()

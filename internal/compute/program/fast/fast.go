@@ -55,7 +55,7 @@ type Options struct {
 	// over its input, and ignores the tensor that it is given for the output. It must not be reported.
 	Replaces map[int]int
 	// Stored has the type of each input of float32 whose elements are stored in 16 bits. A run takes such an input with
-	// its [StoredShape]. No output may replace it.
+	// its [StoredShape]. Only an output of uint32 with as many bytes may replace it.
 	Stored map[int]program.Storage
 }
 

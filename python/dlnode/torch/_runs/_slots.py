@@ -11,7 +11,9 @@ from dlnode._graph._state import FROZEN, Entry, decoded, entry_of, stored_name
 from dlnode._json import Json
 from dlnode._run import _checkpoints
 from dlnode._run._tensors import Vectors
-from dlnode.torch._trace._steps import FILLER, Variable
+from dlnode.torch._trace._steps import Variable
+
+_OLD_FILLER = Entry("filler", "weight", "float32", (1,), None, "", False)  # a job of 785c273 needed a weight
 
 
 class Slot(NamedTuple):
@@ -35,6 +37,19 @@ class Slot(NamedTuple):
         return entry_of(f"v/{index}", self.role, self.dtype, tuple(pick(self.shape, self.order)), self.path)
 
 
+def entries_of(slots: list[Slot]) -> list[Entry]:
+    return [slot.entry(index) for index, slot in enumerate(slots)]
+
+
+def old_entries_of(slots: list[Slot]) -> list[Entry]:
+    """Return the state of a job of 785c273."""
+    return [*map(_as_old, entries_of(slots)), _OLD_FILLER]
+
+
+def _as_old(entry: Entry) -> Entry:
+    return entry._replace(storage="")
+
+
 class Reader:
     """Reads the values of some slots from a checkpoint."""
 
@@ -45,9 +60,12 @@ class Reader:
     def read(self, index: int) -> torch.Tensor:
         slot = self.slots[index]
         entry = slot.entry(index)
+        if stored_name(_OLD_FILLER) in self._files:
+            entry = _as_old(entry)
         if (name := stored_name(entry)) not in self._files:
             raise ValueError(f"{self.state} lacks {slot.path}")
-        value = torch.from_numpy(decoded(entry, self._files[name].read(name))).to(getattr(torch, slot.dtype))
+        value, dtype = torch.from_numpy(decoded(entry, self._files[name].read(name))), getattr(torch, slot.dtype)
+        value = value.view(dtype) if entry.is_half else value.to(dtype)
         return value.permute(inverse(list(slot.order))).contiguous()
 
 
@@ -95,7 +113,7 @@ class Form:
 
     @property
     def entries(self) -> list[Entry]:
-        return [*(slot.entry(index) for index, slot in enumerate(self.slots)), FILLER]
+        return old_entries_of(self.slots) if self.is_old else entries_of(self.slots)
 
     @property
     def part(self) -> int:

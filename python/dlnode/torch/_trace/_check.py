@@ -68,7 +68,7 @@ class Check(Reference):
             for p, mark, _ in recording.optimizers.gradients
         ]
         before = {name: folded(v.stored(recording.starts.get(v))) for v, name in self.names.items()}
-        super().__init__(self.layout.entries[: len(self.names)], before, lambda _: outcome)
+        super().__init__(self.layout.entries, before, lambda _: outcome)
         outcome = self._outcome(recording)
 
     def _outcome(self, recording: Recording) -> Outcome:
@@ -103,7 +103,6 @@ class Check(Reference):
         layout, given = self.step.own_layout(), {}
         entries = {variable: layout.entries[index] for variable, index in layout.places.items()}
         state = {entry.name: v.stored(recording.starts.get(v), entry) for v, entry in entries.items()}
-        state[layout.entries[-1].name] = np.zeros(1, "float32")
         for value in filter(self.present.__contains__, reals):
             given[value], name = len(layout.entries), f"given/{len(given)}"
             layout.entries.append(Entry(name, "weight", value.dtype, value.shape, None, "", False))

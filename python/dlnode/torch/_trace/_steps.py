@@ -27,8 +27,6 @@ from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._results import Result, Words, packed_logs, room_for, short_logs
 from dlnode.torch._trace._tensors import bits_of, tensor_like, widened
 
-FILLER = Entry("filler", "weight", "float32", (1,), None, "", False)  # since a job needs a weight
-
 _LEAST_FROZEN_BYTES = 1 << 20  # fewer cost a state little, and there a later call can change them without a new run
 
 
@@ -54,9 +52,9 @@ class Variable:
     def stored(self, tensor: torch.Tensor | None, entry: Entry | None = None) -> Any:
         """Return a value as a program sees it, or as the nodes keep it for an entry."""
         if tensor is None:
-            return np.zeros(pick(self.shape, self.order), TYPES[self.dtype])
+            return np.zeros(pick(self.shape, self.order), entry.array_type if entry else TYPES[self.dtype])
         tensor = tensor.detach().permute(self.order)
-        if entry and entry.storage:
+        if entry and entry.is_half:
             return bits_of(tensor)
         return bits_of(widened(tensor)).astype(TYPES[self.dtype], copy=False)
 
@@ -298,7 +296,7 @@ class Step:
         frozen = frozen_among(self.variables, self.writes)
         entries = [variable.entry(f"v/{index}", variable in frozen) for index, variable in enumerate(self.variables)]
         places = {variable: index for index, variable in enumerate(self.variables)}
-        return Layout([*entries, FILLER], places, room_for(pooled), pooled)
+        return Layout(entries, places, room_for(pooled), pooled)
 
     def alone(self, pooled: int = 1) -> bytes:
         """Return a program that has only this step's variables."""
@@ -356,15 +354,3 @@ class Step:
         tensors = list(map(batch.array, trace.tensors)) + [np.zeros(1, "uint8")] * (not trace.samples)
         keys = (np.array(batch.keys.get(value, key), "uint64") for value in trace.keys)
         return [*tensors, np.array([row, *numbers], "float64"), *keys]
-
-
-def idle_program(layout: Layout, samples: int) -> bytes:
-    """Return a train step that changes nothing, for a batch of so many bytes."""
-    b, state = Builder("an idle step"), [Value(entry.dtype, entry.shape) for entry in layout.entries]
-    batch = Value("uint8", (samples,))
-    logs = {"results": b.full(1, "float64", [layout.room])}
-    if layout.pooled > 1:  # it needs a gradient
-        b.op(POOL, [b.convert(batch, "float32")], "float32", batch.shape)
-        logs = {"results": b.full(1, "float64", [layout.pooled, layout.room]), "common": logs["results"]}
-    function = Function([*state, batch], b.ops, [*state, *logs.values()])
-    return _file.encode(layout.entries, [_file.FileStep("train", samples, list(logs), function, [])])
