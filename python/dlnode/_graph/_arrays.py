@@ -20,7 +20,7 @@ def _operator(code: str, is_reflected: bool = False) -> Callable[[Array, Operand
     return method
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Array:
     b: Builder
     value: Value
@@ -71,6 +71,8 @@ class Array:
 
     def filled(self, x: Operand) -> Array:
         """Return a number or an array with the type and the shape of this one."""
+        if isinstance(x, Array) and x.value.dtype == self.value.dtype and x.value.shape == self.value.shape:
+            return x
         return (x.astype(self.dtype) if isinstance(x, Array) else self.constant(x)).broadcast_to(self.shape)
 
     def positions(self, axis: int, dtype: str = "int32") -> Array:
@@ -125,7 +127,9 @@ class Array:
 
 def common_type(*operands: Operand) -> str:
     """Return the widest type of the arrays, unless a number is of a wider kind."""
-    dtypes = {x.dtype for x in operands if isinstance(x, Array)}
+    dtypes = {x.value.dtype for x in operands if isinstance(x, Array)}
+    if dtypes == {"float32"}:
+        return "float32"
     dtype = "int32" if dtypes == {"uint8", "int8"} else max(dtypes, key=_PROMOTION.index)
     if not dtype.startswith("float") and any(isinstance(x, float) for x in operands):
         return "float32"
@@ -133,21 +137,25 @@ def common_type(*operands: Operand) -> str:
 
 
 def _alike(operands: Sequence[Operand], dtype: str, like: Array, shape: Sequence[int]) -> list[Value]:
-    target = like.of(Value(dtype, tuple(shape)))
+    target = Array(like.b, Value(dtype, tuple(shape)))
     return [target.filled(x).value for x in operands]
+
+
+def _common_shape(arrays: list[Array]) -> tuple[int, ...]:
+    shapes = {x.value.shape for x in arrays}
+    return shapes.pop() if len(shapes) == 1 else np.broadcast_shapes(*shapes)
 
 
 def apply(code: str, *operands: Operand) -> Array:
     """Append an element-wise operation."""
     arrays = [x for x in operands if isinstance(x, Array)]
-    first = arrays[0]
-    shape = first.shape if len(arrays) == 1 else np.broadcast_shapes(*(x.shape for x in arrays))
+    first, shape = arrays[0], _common_shape(arrays)
     return first.of(first.b.apply(code, *_alike(operands, common_type(*operands), first, shape)))
 
 
 def where(mask: Array, x: Operand, y: Operand) -> Array:
     """At least one of x and y must be an array."""
-    shape = np.broadcast_shapes(*(part.shape for part in (mask, x, y) if isinstance(part, Array)))
+    shape = _common_shape([part for part in (mask, x, y) if isinstance(part, Array)])
     choices = _alike([x, y], common_type(x, y), mask, shape)
     return mask.of(mask.b.apply("select", mask.broadcast_to(shape).value, *choices))
 

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
@@ -30,12 +30,19 @@ class Unsupported(Exception):
         super().__init__(self.reason)
 
 
-@dataclass(eq=False)
+_STATIC: dict[int, Value] = {}  # the lengths of most values
+
+
 class Value:
-    dtype: str
-    shape: tuple[int, ...]
-    op: Op | None = field(default=None, repr=False)  # that defines it; None for an input
-    lengths: dict[int, Value] = field(default_factory=dict, repr=False)  # of axes that are dynamic; see _dynamic
+    __slots__ = "dtype", "lengths", "op", "shape"
+
+    def __init__(self, dtype: str, shape: tuple[int, ...]) -> None:
+        self.dtype, self.shape = dtype, shape
+        self.op: Op | None = None  # that defines it; None for an input
+        self.lengths = _STATIC  # of axes that are dynamic; see _dynamic. Values share these, so they never change
+
+    def __repr__(self) -> str:
+        return f"Value(dtype={self.dtype!r}, shape={self.shape!r})"
 
     @property
     def rank(self) -> int:
@@ -54,14 +61,14 @@ class Value:
         return Value(self.dtype, self.shape)
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Op:
     code: str
     args: list[Value]
     results: list[Value]
     origin: str
     attributes: dict[str, Any]  # by their names in JSON; `data` is an array
-    bodies: list[Function]
+    bodies: Sequence[Function]
 
 
 @dataclass
@@ -95,7 +102,7 @@ class Builder:
         self, code: str, args: Sequence[Value], results: list[Value], bodies: Sequence[Function] = (), **attributes: Any
     ) -> list[Value]:
         """Append an operation that defines some new values."""
-        op = Op(code, list(args), results, self.origin, attributes, list(bodies))
+        op = Op(code, list(args), results, self.origin, attributes, bodies)
         for result in results:
             result.op = op
         self.ops.append(op)
@@ -107,8 +114,7 @@ class Builder:
 
     def constant(self, elements: Any, dtype: str) -> Value:
         array = np.array(elements, dtype, order="C")
-        bits = array.reshape(-1).view(f"u{array.itemsize}")
-        if array.size > 1 and (bits == bits[0]).all():
+        if array.size > 1 and ((bits := array.reshape(-1).view(f"u{array.itemsize}")) == bits[0]).all():
             return self.broadcast(self.constant(array.flat[0], dtype), array.shape, [])
         return self.op("constant", [], dtype, array.shape, data=array)
 
@@ -122,9 +128,9 @@ class Builder:
         """Append an element-wise operation. Scalars are broadcast, and numbers get the type of the last value."""
         values = [arg for arg in args if isinstance(arg, Value)]
         dtype = values[-1].dtype
-        shape = max((value.shape for value in values), key=len)
+        shape = max([value.shape for value in values], key=len)
         operands = [arg if isinstance(arg, Value) else self.constant(arg, dtype) for arg in args]
-        operands = [operand if operand.rank else self.broadcast(operand, shape, []) for operand in operands]
+        operands = [operand if operand.shape else self.broadcast(operand, shape, []) for operand in operands]
         return self.op(for_type(code, dtype), operands, "bool" if code in _PREDICATES else dtype, shape)
 
     def convert(self, x: Value, dtype: str) -> Value:
@@ -146,6 +152,8 @@ class Builder:
 
     def broadcast(self, x: Value, shape: Sequence[int], axes: Sequence[int]) -> Value:
         """Repeat x, whose axis i becomes axes[i]. As in HLO, the axes may have any order, and those of size 1 grow."""
+        if not x.shape and not axes:
+            return self.op("broadcast", [x], x.dtype, shape, axes=[]) if shape else x
         kept = [i for i, axis in enumerate(axes) if x.shape[i] == shape[axis]]
         x = self.reshape(x, [x.shape[i] for i in kept])
         axes = [axes[i] for i in kept]

@@ -38,19 +38,20 @@ def _made_by(x: Value, code: str) -> Op | None:
 
 class Layouts(Builder):
     def op(self, code: str, args: Sequence[Value], dtype: str, shape: Sequence[int], **attributes: Any) -> Value:
-        moved = None
-        if code in ELEMENTWISE:
+        moved, makers = None, [arg.op and arg.op.code for arg in args]
+        if code in ELEMENTWISE and makers.count("broadcast") == len(args):
             moved = self._before_broadcasts(code, args, dtype, shape)
         elif code == "slice":
             moved = self._part_of_concatenation(args[0], attributes["ranges"])
-        moved = moved or self._before_transpose(code, args, dtype, shape, attributes)
-        return moved or super().op(code, args, dtype, shape, **attributes)
+        if not moved and "transpose" in makers:
+            moved = self._before_transpose(code, args, dtype, shape, attributes)
+        return moved or self.emit(code, args, [Value(dtype, tuple(shape))], **attributes)[0]
 
     def _before_broadcasts(self, code: str, args: Sequence[Value], dtype: str, shape: Sequence[int]) -> Value | None:
         """Compute only along the axes on which an operand varies."""
         broadcasts = [op for arg in args if (op := _made_by(arg, "broadcast"))]
         axes = sorted({axis for op in broadcasts for axis in op.attributes["axes"]})
-        if len(broadcasts) < len(args) or len(axes) == len(shape):
+        if len(axes) == len(shape):
             return None
         small = pick(shape, axes)
         parts = [self.broadcast(op.args[0], small, list(map(axes.index, op.attributes["axes"]))) for op in broadcasts]
@@ -76,9 +77,7 @@ class Layouts(Builder):
         self, code: str, args: Sequence[Value], dtype: str, shape: Sequence[int], attributes: dict[str, Any]
     ) -> Value | None:
         """Apply an operation in the order in which its first transposed operand lies in memory."""
-        leading = next(filter(None, (_made_by(arg, "transpose") for arg in args)), None)
-        if not leading:
-            return None
+        leading = next(op for arg in args if (op := _made_by(arg, "transpose")))
         axes = leading.attributes["axes"]
         back = inverse(axes)
         if code == "reduce":

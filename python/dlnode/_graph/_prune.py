@@ -30,8 +30,9 @@ def substituted(function: Function, replacements: Mapping[Value, Value]) -> Func
         return value
 
     def reading(op: Op) -> Op:
-        is_changed = any(arg in replacements for arg in op.args)
-        return dataclasses.replace(op, args=list(map(new, op.args))) if is_changed else op
+        if replacements.keys().isdisjoint(op.args):
+            return op
+        return Op(op.code, list(map(new, op.args)), op.results, op.origin, op.attributes, op.bodies)
 
     return Function(function.inputs, list(map(reading, function.ops)), list(map(new, function.outputs)))
 

@@ -212,7 +212,7 @@ class _Scope:
             branch.ops += b.ops
         results = self.b.emit("conditional", [index, *args], [value.like() for value in branches[0].outputs], branches)
         for (i, axis), length in zip(dynamic, results[count:]):
-            results[i].lengths[axis] = length
+            results[i].lengths = results[i].lengths | {axis: length}
         if any(branch.outputs[count - 1] is not branch.inputs[-1] for branch in branches):
             self.generator.key = results[count - 1]
         return results[: count - 1]

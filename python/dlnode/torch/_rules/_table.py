@@ -38,7 +38,8 @@ class Graph(Layouts):
         sources = 0
         for arg in args:
             sources |= self.sources[arg]
-        self.sources.update(dict.fromkeys(results, sources))
+        for result in results:
+            self.sources[result] = sources
         return super().emit(code, args, results, *rest, **named)
 
 
