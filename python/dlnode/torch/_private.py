@@ -1,7 +1,6 @@
 """All uses of PyTorch's private names. A test keeps them out of the other modules."""
 
 import contextlib
-import functools
 import importlib
 import sys
 from collections.abc import Callable, Iterator
@@ -25,7 +24,17 @@ TENSOR_HOOKS = "_backward_hooks", "_post_accumulate_grad_hooks"
 HAS_STEPPED = "_opt_called"  # an attribute of an optimizer
 PARSE_TO = "_parse_to"  # the function that reads the arguments of Module.to
 
+# The Python code through which each operation passes on its way to a mode.
+DISPATCHING_FILES = torch._ops.__file__, torch._library.simple_registry.__file__
+
 IgnoringSubclasses = torch._C.DisableTorchFunctionSubclass  # faster than `ignoring_subclasses`, but no decorator
+
+
+class RecordingMode(DispatchMode):
+    @classmethod
+    def _should_skip_dynamo(cls) -> bool:
+        """`traceable_library` turns the compiler off for a whole step, which is faster than for each operation."""
+        return False
 
 
 @contextlib.contextmanager
@@ -33,6 +42,10 @@ def ignoring_subclasses() -> Iterator[None]:
     """Let no subclass of Tensor override functions."""
     with IgnoringSubclasses():
         yield
+
+
+def without_dispatch_modes() -> Any:
+    return torch._C._DisableTorchDispatch()
 
 
 def without_function_modes() -> Any:
@@ -84,10 +97,19 @@ class Signature(NamedTuple):
     defaults: list[Any]  # of all positional arguments
     is_composite: bool  # whether PyTorch defines it by other operators
     is_mutable: bool
+    is_view: bool  # also if it changes the shape of its operand in place
+    draws: bool
+    op: Any
 
 
-@functools.cache
+_signatures: dict[int, Signature] = {}  # by the ids of their operators, which Python is slow to hash
+
+
 def signature(op: Any) -> Signature:
+    return _signatures.get(id(op)) or _signatures.setdefault(id(op), _signature(op))
+
+
+def _signature(op: Any) -> Signature:
     schema, name = op._schema, op.overloadpacket.__name__
     is_in_place = name.endswith("_") and not name.endswith("__")
     outs = [argument.name for argument in schema.arguments if argument.is_out]
@@ -95,7 +117,9 @@ def signature(op: Any) -> Signature:
     has_kernel = torch._C._dispatch_has_kernel(op.name())
     is_composite = has_kernel and torch._C._dispatch_has_kernel_for_dispatch_key(op.name(), "CompositeImplicitAutograd")
     name = name[:-1] if is_in_place else name
-    return Signature(name, schema.overload_name, is_in_place, outs, defaults, is_composite, schema.is_mutable)
+    is_view, draws = op.is_view or torch.Tag.inplace_view in op.tags, torch.Tag.nondeterministic_seeded in op.tags
+    overload, is_mutable = schema.overload_name, schema.is_mutable
+    return Signature(name, overload, is_in_place, outs, defaults, is_composite, is_mutable, is_view, draws, op)
 
 
 def decomposition(op: Any) -> Callable[..., Any] | None:
@@ -176,8 +200,7 @@ def traceable_library(minimum: Any, maximum: Any, to_float: Any) -> Iterator[Non
         stack.enter_context(_shadowing(torch.nn.modules.batchnorm, float=to_float))
         stack.enter_context(intercepted(transformer, "_detect_is_causal_mask", _stated_causality))
         stack.enter_context(torch.autograd._force_original_view_tracking(True))  # or its gradients use as_strided
-        if "torch._dynamo" in sys.modules:
-            stack.enter_context(torch.compiler.set_stance("force_eager"))
+        stack.enter_context(torch.compiler.set_stance("force_eager"))
         yield
 
 

@@ -6,6 +6,7 @@ import gc
 import queue
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -14,8 +15,11 @@ import torch
 from dlnode.torch import Cluster, TranslationError
 from dlnode.torch._trace import _attempts, _dry, _experience, _uniform_steps
 from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._recording import Recording, Subject
+from dlnode.torch._trace._tracer import Tracer
 from dlnode.torch._trace._variables import Variables
+from dlnode.torch._trace._watch import Watch
 from loops import Trainer, batches, compare, seed, trainer
 from torch import nn, optim
 
@@ -83,6 +87,61 @@ def test_the_shapes_between_two_equal_traces_are_not_traced_again(recordings: An
 
     compare(program)
     assert [shape[1] for _, shape in recordings] == [2, 3, 4, 5, 3, 2]
+
+
+@pytest.mark.usefixtures("costly")
+def test_each_shape_of_a_costly_step_is_traced_once_and_the_first_twice(recordings: Any) -> None:
+    def program(cluster: Any) -> Any:
+        own, step = regression()
+        return list(cluster.train(step, of_lengths(2, 3, 4, 5, 4, 3, 5, 2, 6))), own.state
+
+    compare(program)
+    assert [shape[1] for _, shape in recordings] == [2, 3, 4, 5, 2, 6]
+
+
+@pytest.mark.usefixtures("costly")
+def test_a_shape_that_was_traced_before_a_hidden_change_is_traced_again(tmp_path: Path) -> None:
+    seed()
+    factors = [1.0] * HIDDEN
+    _, step = regression(lambda: factors[0])
+    tracer = Tracer(step, None, _experience.Experience(lambda: tmp_path), contextlib.nullcontext)
+    short, long = (Batch(x, 0) for x in of_lengths(2, 3))
+    earlier = [tracer.take(batch).trace.digest for batch in (short, long)]
+    factors[0] = 2.0
+    assert not {tracer.take(batch).trace.digest for batch in (long, short, long)}.intersection(earlier)
+
+
+@pytest.mark.parametrize("change", ["nothing", "hook", "attribute", "new one", "layer", "buffer", "path", "alias"])
+def test_a_snapshot_that_shares_parts_with_an_earlier_one_equals_a_new_one(change: str) -> None:
+    model, parts = nn.Sequential(nn.Linear(2, 2), nn.BatchNorm1d(2), nn.Dropout()), {}
+    roots = {"model": model}
+    first = Snapshot(roots, parts=parts)
+    changes = {
+        "nothing": lambda: None,
+        "hook": lambda: model[0].register_forward_hook(print),
+        "attribute": lambda: setattr(model[2], "p", 0.25),
+        "new one": lambda: setattr(model[2], "q", [1]),
+        "layer": lambda: model.__setitem__(0, nn.Tanh()),
+        "buffer": lambda: setattr(model[1], "running_var", torch.ones(3)),
+        "path": lambda: roots.update(norm=model[1]),
+        "alias": lambda: roots.update(hooks=model[0]._forward_hooks),
+    }
+    changes[change]()
+    shared, new = Snapshot(roots, parts=parts), Snapshot(roots)
+    assert list(shared.tensors) == list(new.tensors) and shared.objects.keys() == new.objects.keys()
+    before, now, wanted = (Watch(snapshot, None, frozenset()) for snapshot in (first, shared, new))
+    assert now.descriptions == wanted.descriptions and now.is_current()
+    assert (before.signature == now.signature) == (change == "nothing")
+    assert (shared.places["model.training"] is first.places["model.training"]) == (change != "layer")
+
+
+def test_each_recording_sees_the_code_that_an_earlier_one_has_run() -> None:
+    _, step = regression()
+    subject, codes = Subject(step, None, Variables(), None), []
+    for x in of_lengths(2, 2):
+        with Recording(subject, Batch(x, 0)).trying() as recording:
+            codes.append(recording.observer.codes)
+    assert {step.__code__, nn.Linear.forward.__code__} <= codes[0] & codes[1]
 
 
 @pytest.mark.parametrize("place", ["unreachable", "long list", "dataset"])

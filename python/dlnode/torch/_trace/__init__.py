@@ -6,6 +6,7 @@ Begin with _tracer, which finds or makes the trace for each batch. It has these 
     _kept, _experience        the traces that serve later calls; all else that a cluster remembers
     _recording                one call of the step, and the `Trace` that it gives
       _recorder                 follows each ATen operation; _tensors has their views and writes
+      _storages                 a table of the storages of tensors
       _dry, _texts              skips the operations on large tensors; hides the texts of a batch
       _halves                   bfloat16 and float16 as types for storage
       _functions                replaces the functions that the recorder cannot follow; _recurrent those of RNNs

@@ -23,7 +23,7 @@ from dlnode.torch._trace._conditions import Outcomes
 from dlnode.torch._trace._dry import GivenUp
 from dlnode.torch._trace._experience import Experience
 from dlnode.torch._trace._reach import Snapshot
-from dlnode.torch._trace._recording import Manner, Origin, Recording, Subject
+from dlnode.torch._trace._recording import FULL, Manner, Origin, Recording, Subject
 from dlnode.torch._trace._steps import Trace, Variable
 
 _PLAIN_CALLS = 2  # with which the traces of one program are compared, apart from audits
@@ -46,6 +46,23 @@ def smaller_than(batch: Batch) -> list[Batch]:
     few = max(_LEAST_SAMPLES, min(FEW_SAMPLES, samples // FEW_SAMPLES))
     first = batch.first(few, samples) if few < samples else None
     return [smaller for smaller in ((first or batch).shortened(_FEW_TOKENS), first) if smaller]
+
+
+def retrace(batch: Batch, origin: Origin, manner: Manner = FULL, calls_plainly: bool = False) -> Trace:
+    """Trace a batch again as its trace was made."""
+    with Recording(origin.subject, batch, origin.outcomes, manner).trying() as recording:
+        trace = recording.trace(origin.unknown)
+        recording.optimizers.gradients.clear()
+        if calls_plainly and recording.is_repeatable:
+            _plain.compare(recording)
+    return trace
+
+
+def try_retrace(batch: Batch, origin: Origin, manner: Manner = FULL, calls_plainly: bool = False) -> Trace | None:
+    try:
+        return retrace(batch, origin, manner, calls_plainly)
+    except (GivenUp, Exception):  # a full recording of the whole batch raises any true error
+        return None
 
 
 class Attempts:
@@ -175,7 +192,7 @@ class Attempts:
                 experience.checked |= origins
             recording.optimizers.gradients.clear()  # the plain call needs their memory
             if needs_plain_call:
-                _memory.collect(recording.after)
+                _memory.collect(recording.after, has_ended=False)
                 _plain.compare(recording, plain)
                 experience.plain[trace.digest] += 1
                 experience.verified.add(trace.structure)

@@ -8,12 +8,9 @@ from typing import Any
 from dlnode._graph._functions import Op
 from dlnode._graph._prune import all_ops
 from dlnode._refusals import TranslationError
-from dlnode.torch._trace import _plain
-from dlnode.torch._trace._attempts import smaller_than
-from dlnode.torch._trace._batches import Batch
+from dlnode.torch._trace._attempts import retrace, smaller_than, try_retrace
 from dlnode.torch._trace._code import line_of
-from dlnode.torch._trace._dry import GivenUp
-from dlnode.torch._trace._recording import FULL, Manner, Origin, Recording
+from dlnode.torch._trace._recording import Manner, Origin
 from dlnode.torch._trace._steps import Trace
 from dlnode.torch._trace._tracer import Taken, Tracer
 
@@ -42,7 +39,7 @@ def audit(tracer: Tracer, batches: Iterable[Taken], calls_plainly: bool) -> None
             if origin.is_costly and _holds_cheaply(taken, origin, earlier.digest, calls_plainly):
                 continue
             tracer.attempts.has_garbage = True
-            now = _retrace(taken.batch, origin, calls_plainly=calls_plainly)
+            now = retrace(taken.batch, origin, calls_plainly=calls_plainly)
         if earlier.digest != now.digest:
             where = _first_difference(earlier, now) or line_of("", [], tracer.subject.step)
             cause = "something that the step reads has changed during the call, in a place that dlnode cannot watch"
@@ -53,27 +50,10 @@ def _holds_cheaply(taken: Taken, origin: Origin, digest: str, calls_plainly: boo
     """Report whether a trace passes without the whole batch being computed. If not, a full recording decides."""
     if calls_plainly:
         smaller = smaller_than(taken.batch) if origin.is_large else []
-        if not any(_try_retrace(batch, origin, calls_plainly=True) for batch in smaller):
+        if not any(try_retrace(batch, origin, calls_plainly=True) for batch in smaller):
             return False
-    trace = _try_retrace(taken.batch, origin, Manner(is_dry=True))
+    trace = try_retrace(taken.batch, origin, Manner(is_dry=True))
     return trace is not None and trace.digest == digest
-
-
-def _try_retrace(batch: Batch, origin: Origin, manner: Manner = FULL, calls_plainly: bool = False) -> Trace | None:
-    try:
-        return _retrace(batch, origin, manner, calls_plainly)
-    except (GivenUp, Exception):  # a full recording of the whole batch raises any true error
-        return None
-
-
-def _retrace(batch: Batch, origin: Origin, manner: Manner = FULL, calls_plainly: bool = False) -> Trace:
-    """Trace a batch again as its trace was made."""
-    with Recording(origin.subject, batch, origin.outcomes, manner).trying() as recording:
-        trace = recording.trace(origin.unknown)
-        recording.optimizers.gradients.clear()
-        if calls_plainly and recording.is_repeatable:
-            _plain.compare(recording)
-    return trace
 
 
 def _with_free(tracer: Tracer, taken: Taken, free: Collection[str]) -> Trace:
@@ -81,10 +61,10 @@ def _with_free(tracer: Tracer, taken: Taken, free: Collection[str]) -> Trace:
     origin = tracer.origins[taken.trace]
     origin = origin._replace(subject=dataclasses.replace(origin.subject, free=origin.subject.free.union(free)))
     with _calling(tracer, taken):
-        if origin.is_costly and (trace := _try_retrace(taken.batch, origin, Manner(is_dry=True))):
+        if origin.is_costly and (trace := try_retrace(taken.batch, origin, Manner(is_dry=True))):
             return trace
         tracer.attempts.has_garbage = True
-        return _retrace(taken.batch, origin)
+        return retrace(taken.batch, origin)
 
 
 @contextlib.contextmanager

@@ -2,6 +2,7 @@
 
 import ast
 import dis
+import functools
 import inspect
 import itertools
 import linecache
@@ -22,6 +23,8 @@ _FRONT_ENDS = "transformers", "lightning"  # packages whose steps and objects ar
 _OF_FRONT_ENDS = tuple(_DLNODE + name + os.sep for name in _FRONT_ENDS)
 _TESTS_FOR_NAN = {"isnan", "isinf", "isfinite"}
 
+_base_name = functools.cache(os.path.basename)
+
 
 class Line(NamedTuple):
     file: str
@@ -29,7 +32,7 @@ class Line(NamedTuple):
 
     def __str__(self) -> str:
         """Without the directory, since programs contain this."""
-        return f"{os.path.basename(self.file)}:{self.number}"
+        return f"{_base_name(self.file)}:{self.number}"
 
     @property
     def quoted(self) -> str:
@@ -48,6 +51,7 @@ def _line(frame: types.FrameType) -> Line:
     return Line(frame.f_code.co_filename, frame.f_lineno)
 
 
+@functools.cache
 def is_users(file: str) -> bool:
     return not is_installed(file) and not file.startswith(("<frozen", "<string>", "<eval_with_key>"))
 
@@ -58,15 +62,20 @@ def is_own_class(kind: type) -> bool:
     return package == "dlnode" and inner.partition(".")[0] not in _FRONT_ENDS
 
 
+@functools.cache
+def is_own_file(file: str) -> bool:
+    return file.startswith(_DLNODE) and not file.startswith(_OF_FRONT_ENDS)
+
+
 def is_own_code(code: types.CodeType) -> bool:
-    return code.co_filename.startswith(_DLNODE) and not code.co_filename.startswith(_OF_FRONT_ENDS)
+    return is_own_file(code.co_filename)
 
 
 def users_line() -> Line:
     """Return the innermost running line that is in no installed package, or else the outermost one."""
-    for frame in frames():
-        if is_users(frame.f_code.co_filename):
-            break
+    frame = sys._getframe(1)
+    while not is_users(frame.f_code.co_filename) and (caller := frame.f_back):
+        frame = caller
     return _line(frame)
 
 

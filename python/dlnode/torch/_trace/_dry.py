@@ -7,7 +7,6 @@ tensor, the recording is given up.
 
 import contextlib
 import functools
-import weakref
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
@@ -17,6 +16,7 @@ from torch import Tensor
 from dlnode.torch import _private
 from dlnode.torch._rules._views import VIEWS
 from dlnode.torch._trace._observer import unobserved
+from dlnode.torch._trace._storages import ByStorage
 from dlnode.torch._trace._tensors import tensors_in
 
 LARGE_BYTES = 1 << 16  # of a storage whose operations are skipped
@@ -40,22 +40,22 @@ class _Form(NamedTuple):
         return torch.empty_strided(self.shape, self.strides, dtype=self.dtype, device=device)
 
 
-class Skipping(_private.DispatchMode):
+class Skipping(_private.RecordingMode):
     """It lies below the recorder, in place of PyTorch's kernels."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._blank = weakref.WeakKeyDictionary[Any, bool]()  # each storage, with whether it has never had values
+        self._blank = ByStorage[bool]()  # with whether it has never had values
 
     def is_blank(self, tensor: Tensor) -> bool:
-        return tensor.layout == torch.strided and tensor.untyped_storage() in self._blank
+        return tensor.layout == torch.strided and self._blank.get(tensor) is not None
 
     def is_untouched(self, tensor: Tensor) -> bool:
         """Report whether this mode leaves the memory of a tensor as it is, whatever the step does."""
         return self.is_blank(tensor) or _is_large(tensor)
 
     def is_uninitialized(self, tensor: Tensor) -> bool:
-        return self.is_blank(tensor) and self._blank[tensor.untyped_storage()]
+        return self.is_blank(tensor) and bool(self._blank.get(tensor))
 
     def require_values(self, tensor: Tensor) -> None:
         if self.is_blank(tensor):
@@ -65,15 +65,21 @@ class Skipping(_private.DispatchMode):
     def as_false(self, condition: Tensor) -> Iterator[None]:
         """Let a blank condition have a value during the block."""
         with _private.without_modes():
-            storage = condition.untyped_storage()
-            if not self._blank[storage] or _is_large(condition):  # it has values that must stay
+            if not self._blank.get(condition) or _is_large(condition):  # it has values that must stay
                 raise GivenUp
-            storage.fill_(0)
-        del self._blank[storage]
+            condition.untyped_storage().fill_(0)
+        self._blank.remove(condition)
         try:
             yield
         finally:
-            self._blank[storage] = True
+            self._blank.set(condition, True)
+
+    def compute(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        """Do the same as a call of an operator that is not composite, without another pass through the dispatcher."""
+        with _private.without_dispatch_modes():
+            if _private.signature(op).is_view:
+                return op(*args, **kwargs)
+            return self.__torch_dispatch__(op, (), args, kwargs)
 
     def __torch_dispatch__(self, op: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
@@ -84,10 +90,10 @@ class Skipping(_private.DispatchMode):
         if signature.is_composite:
             with self:
                 return op.decompose(*args, **kwargs)
-        if op.is_view or signature.name in VIEWS or torch.Tag.inplace_view in op.tags:
+        if signature.is_view or signature.name in VIEWS:
             return op(*args, **kwargs)
         if signature.is_in_place and isinstance(args[0], Tensor):
-            self._blank.setdefault(args[0].untyped_storage(), False)
+            self._blank.set(args[0], self.is_uninitialized(args[0]))
             result = args[0]
         elif signature.is_mutable:
             raise GivenUp
@@ -99,7 +105,7 @@ class Skipping(_private.DispatchMode):
             result = self._blanks(forms)
             if _reads_only_shapes(op) and not _is_large(result):
                 return op(*args, **kwargs)
-        if torch.Tag.nondeterministic_seeded in op.tags:  # the recorder tells draws apart by the state of the generator
+        if signature.draws:  # the recorder tells draws apart by the state of the generator
             generators = (x for x in (*args, *kwargs.values()) if isinstance(x, torch.Generator))
             torch.rand((), generator=next(generators, None), device="cpu")
         return result
@@ -109,7 +115,7 @@ class Skipping(_private.DispatchMode):
             return tuple(map(self._blanks, forms)) if type(forms) is tuple else forms
         tensor = forms.on("cpu")
         if tensor.numel():
-            self._blank[tensor.untyped_storage()] = True
+            self._blank.set(tensor, True)
         return tensor
 
 

@@ -52,6 +52,8 @@ class Functions(torch.overrides.TorchFunctionMode):
 
     def __torch_function__(self, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
         name, kwargs = getattr(function, "__name__", ""), dict(kwargs or {})
+        if name == "__get__" and _selections.Selection not in kinds:  # half of all calls only read an attribute
+            return function(*args)
         if _selections.Selection in kinds and name != "__setitem__":
             return NotImplemented  # so PyTorch asks that class
         try:
@@ -88,13 +90,14 @@ class Functions(torch.overrides.TorchFunctionMode):
 
     def _with_numbers(self, function: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         """Where a kernel takes no tensor for a number, it gets the value."""
+        if Number not in map(type, args) and Number not in map(type, kwargs.values()):
+            return function(*args, **kwargs)
         promoted, options = _promoted(args, kwargs)
         try:
             return function(*promoted, **options)
         except (RuntimeError, TypeError):
-            numbers = [x for x in (*args, *kwargs.values()) if type(x) is Number]
             is_own_method = args and type(args[0]) is Number
-            if not numbers or is_own_method or isinstance(function, types.FunctionType):
+            if is_own_method or isinstance(function, types.FunctionType):
                 raise
         return function(*map(self._plain, args), **{name: self._plain(arg) for name, arg in kwargs.items()})
 

@@ -24,6 +24,7 @@ Key = list[int]  # a seed, and the two halves of a counter
 
 _SAVING = "get_state", "clone_state", "__reduce_ex__"
 _SEEDING = "manual_seed", "seed", "set_state", "__setstate__"
+METHODS = *_SAVING, *_SEEDING  # that `Generators.see` must get
 _EVENTS = sys.monitoring.events
 
 
@@ -114,7 +115,7 @@ class Generators:
 
     def see(self, event: int, generator: Any, name: str) -> None:
         """Take an event of sys.monitoring for a built-in method of any object."""
-        if name not in _SAVING and name not in _SEEDING or not isinstance(generator, torch.Generator):
+        if name not in METHODS or not isinstance(generator, torch.Generator):
             return
         if event == _EVENTS.C_RAISE:
             self._failed_seeding = Place.here()

@@ -39,8 +39,11 @@ def trim() -> None:
         _GLIBC.malloc_trim(0)
 
 
-def collect(snapshot: Snapshot) -> None:
-    """Free the copies of earlier recordings, which lie in cycles of references."""
+def collect(snapshot: Snapshot, has_ended: bool = True) -> None:
+    """Free the copies of the latest recordings, which lie in cycles of references.
+
+    A trace pauses the garbage collector, so these are young objects. All others would take seconds to search.
+    """
     if has_large_state(snapshot):
-        gc.collect()
+        gc.collect(1 if has_ended else 0)  # so that a running one does not grow old
         trim()

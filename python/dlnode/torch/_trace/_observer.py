@@ -1,24 +1,27 @@
 """Sees which code a step runs, and which built-in functions it calls.
 
 It uses `sys.monitoring`, which stops reporting a place once it is asked to. So dlnode's own code, which takes most of
-the time of a trace, runs at its full speed.
+the time of a trace, runs at its full speed, and any other function is reported only once.
 """
 
 import contextlib
+import functools
 import io
 import sys
 import threading
 import time
 import types
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
 from dlnode._refusals import TranslationError
-from dlnode.torch._trace._code import Place, frames, is_own_code, is_users
+from dlnode.torch import _private
+from dlnode.torch._trace._code import Place, frames, is_own_file, is_users
 
 _WARNINGS = warnings.__name__, "_py_warnings"  # the modules that write those
 _CLOCKS = {time.time, time.monotonic, time.perf_counter, time.time_ns, time.perf_counter_ns}
+_EFFECTS = {"print", "write", *(clock.__name__ for clock in _CLOCKS)}
 _TOOLS = 4, 3, 2, 1, 0, 5  # the identifiers of sys.monitoring; the first two have no customary user
 _EVENTS = sys.monitoring.events
 
@@ -43,11 +46,24 @@ def _is_looking_up_a_package() -> bool:
     return any(frame.f_globals.get("__name__") == "importlib.metadata" for frame in frames())
 
 
-class Observer:
-    """`see_built_in` gets the event, the object and the name of each built-in method that the step calls."""
+@functools.cache
+def _is_plumbing(file: str) -> bool:
+    """Report whether the code in a file only passes operations on, or records them."""
+    return is_own_file(file) or file in _private.DISPATCHING_FILES
 
-    def __init__(self, see_built_in: Callable[[int, Any, str], None]) -> None:
-        self.see_built_in = see_built_in
+
+def _is_generated_for_dlnode(frame: types.FrameType) -> bool:
+    """Report so for the constructor of one of its dataclasses, and for that of any named tuple, which reads nothing."""
+    module = frame.f_globals.get("__name__", "")
+    is_own = module.startswith("namedtuple_") or is_own_file(frame.f_globals.get("__file__") or "")
+    return is_own and frame.f_code.co_filename == "<string>"
+
+
+class Observer:
+    """`see_built_in` gets the event, the object and the name of each call of a built-in one of some `methods`."""
+
+    def __init__(self, see_built_in: Callable[[int, Any, str], None], methods: Collection[str]) -> None:
+        self.see_built_in, self._names = see_built_in, _EFFECTS.union(methods)
         self.codes: set[types.CodeType] = set()  # that have run, apart from dlnode's
         self.obstacle = ""  # describes the first effect that the nodes would not repeat
         self._thread = threading.get_ident()
@@ -66,6 +82,7 @@ class Observer:
             for event, callback in (callbacks | calls).items():
                 monitoring.register_callback(tool, event, callback)
             monitoring.set_events(tool, sum(callbacks) | _EVENTS.CALL)
+            monitoring.restart_events()  # an earlier observer has stopped the reports for the code that it has seen
             yield
         finally:
             monitoring.set_events(tool, _EVENTS.NO_EVENTS)
@@ -83,20 +100,23 @@ class Observer:
             self._allows_effects = before
 
     def _see_code(self, code: types.CodeType, _: int) -> Any:
-        if is_own_code(code):
+        if is_own_file(code.co_filename) or _is_generated_for_dlnode(sys._getframe(1)):
             return sys.monitoring.DISABLE
-        if not unobserved.depth and threading.get_ident() == self._thread:
-            self.codes.add(code)
-        return None
+        if unobserved.depth or threading.get_ident() != self._thread:
+            return None
+        self.codes.add(code)
+        return sys.monitoring.DISABLE
 
     def _callback_for(self, event: int) -> Callable[..., Any]:
         def see(code: types.CodeType, _: int, called: Any, first: Any) -> Any:
-            if is_own_code(code):
+            if _is_plumbing(code.co_filename):
                 return sys.monitoring.DISABLE if event == _EVENTS.CALL else None
             kind = type(called)
-            if kind is types.MethodDescriptorType or issubclass(kind, types.BuiltinFunctionType):
-                if not (unobserved.depth or self._allows_effects) and threading.get_ident() == self._thread:
-                    self._see_built_in(event, called, first if kind is types.MethodDescriptorType else called.__self__)
+            is_built_in = kind is types.MethodDescriptorType or issubclass(kind, types.BuiltinFunctionType)
+            if not is_built_in or called.__name__ not in self._names:
+                return None
+            if not (unobserved.depth or self._allows_effects) and threading.get_ident() == self._thread:
+                self._see_built_in(event, called, first if kind is types.MethodDescriptorType else called.__self__)
             return None
 
         return see

@@ -9,6 +9,7 @@ import contextlib
 import ctypes
 import enum
 import io
+import itertools
 import logging
 import operator
 import pickle
@@ -50,7 +51,8 @@ _SMALL_SET = 1 << 10  # members, likewise
 _IN_C: Any = ctypes.Array, ctypes.Structure, ctypes.c_int.__base__  # as in a multiprocessing.Value
 _SEQUENCES = list, collections.deque
 _INDEXED = tuple, *_SEQUENCES
-_USUAL_LEAVES = {bool, int, float, str, type(None)}
+USUAL_LEAVES = {bool, int, float, str, type(None)}
+USUAL_DICTIONARIES = {dict, collections.OrderedDict}
 _GENERATORS = random.Random, np.random.Generator, np.random.RandomState
 _WITHOUT_HIDDEN_DATA = (
     *(dict, set, *_INDEXED, np.ndarray, type, property, weakref.ref, torch.dtype, torch.device, torch.Generator),
@@ -188,6 +190,36 @@ class Holder(NamedTuple):
     keys: frozenset[Any] = frozenset()  # of a whole dictionary
 
 
+class _Part(NamedTuple):
+    """What a snapshot has of a module, and of its empty tables of hooks. Those of a large model make up most of it."""
+
+    module: Any  # so that no other gets its id
+    path: str
+    contents: list[Any]  # as `_contents_of` returns them
+    tables: list[Any]
+    places: dict[str, Place]
+    objects: dict[int, tuple[str, Any]]  # the tables
+    own_holders: list[Holder]
+    holders: dict[int, list[Holder]]  # of the tables
+    pending: list[tuple[str, Any]]
+
+    def describes(self, path: str, contents: list[Any]) -> bool:
+        is_same = len(contents) == len(self.contents) and all(map(operator.is_, contents, self.contents))
+        return is_same and path == self.path and not any(self.tables)
+
+
+type Parts = dict[int, _Part]  # by the ids of their modules
+
+
+def _contents_of(attributes: dict[str, Any]) -> list[Any]:
+    """Return the keys and the values of all places of a module. Each dictionary stands before its own."""
+    contents = [attributes, *attributes, *attributes.values()]
+    for name in _private.MODULE_MEMBERS:
+        if isinstance(members := attributes.get(name), dict):
+            contents += members, *members, *members.values()
+    return contents
+
+
 def numbers_in(value: Any) -> list[Any]:
     """Return a number as a list, or the items of a tuple of numbers. Anything else has none."""
     items = value if type(value) is tuple else [value]
@@ -195,13 +227,15 @@ def numbers_in(value: Any) -> list[Any]:
 
 
 def is_leaf(value: Any) -> bool:
-    if type(value) in _USUAL_LEAVES or isinstance(value, (dict, torch.Tensor)):
-        return type(value) in _USUAL_LEAVES or type(value) is Number
+    if type(value) in USUAL_LEAVES or isinstance(value, (dict, torch.Tensor)):
+        return type(value) in USUAL_LEAVES or type(value) is Number
     return is_scalar(value) or bool(numbers_in(value)) or type(value) is tuple and all(map(is_scalar, value))
 
 
 def is_opaque(thing: Any) -> bool:
     """Report whether an object may have data that no place of a snapshot shows."""
+    if type(thing) in USUAL_LEAVES or type(thing) in USUAL_DICTIONARIES:
+        return False
     if isinstance(thing, (torch.utils.data.Dataset, torch.utils.data.DataLoader, Iterator, *_GENERATORS)):
         return True
     if is_leaf(thing) or isinstance(thing, _WITHOUT_HIDDEN_DATA) or type(thing) is object:
@@ -227,10 +261,13 @@ def checksum(array: Any) -> int | None:
 
 
 class Snapshot:
-    """`free` has the paths of the places that count as unreachable. It may grow."""
+    """`free` has the paths of the places that count as unreachable. It may grow.
 
-    def __init__(self, roots: Mapping[str, Any], free: Collection[str] = ()) -> None:
-        self.free = free
+    Snapshots with the same `parts` share what they have of each module that has not changed between them.
+    """
+
+    def __init__(self, roots: Mapping[str, Any], free: Collection[str] = (), parts: Parts | None = None) -> None:
+        self.free, self._parts = free, {} if parts is None else parts
         self.places: dict[str, Place] = {}
         self.tensors: dict[str, torch.Tensor] = {}  # each under its first path
         self.first_paths: dict[Key, str] = {}  # of the dense ones, by their elements, which several may share
@@ -241,6 +278,7 @@ class Snapshot:
         self._holders: dict[int, list[Holder]] = collections.defaultdict(list)  # by the id of their owner
         self._roots, self._pending = list(roots.values()), collections.deque(roots.items())
         self.latest_watch: Any = None  # the cache of _watch.watch_of
+        self._things: list[Any] = []  # the objects, without cells and without the empty tables of modules
         self._storages: list[Any] = []  # so that no other gets their ids
         self._aliases: dict[str, str] = {}
         self._globals: dict[tuple[int, str], object] = {}  # an owner for each, since several functions may name it
@@ -248,7 +286,7 @@ class Snapshot:
             self._walk()
 
     def all(self, kind: Any) -> list[Any]:
-        return [thing for _, thing in self.objects.values() if isinstance(thing, kind)]
+        return [thing for thing in self._things if isinstance(thing, kind)]
 
     def path_of(self, thing: Any) -> str:
         path = self.objects[id(thing)][0] if id(thing) in self.objects else ""
@@ -261,15 +299,18 @@ class Snapshot:
             if (owner := pending.pop()) not in seen:
                 seen.add(owner)
                 for holder in self._holders.get(owner, ()):
+                    if not holder.places:
+                        holders.append(holder)
+                        continue
                     places = [p for p in holder.places if names is None or not p.name or p.name in names]
                     places = [place for place in places if place.path not in self.free] if self.free else places
                     holders.append(holder if len(places) == len(holder.places) else holder._replace(places=places))
-                    pending += (id(place.value) for place in places)
+                    pending += [id(place.value) for place in places]
         return holders
 
     def restore(self) -> None:
         """Put back all places, also those that no step reads."""
-        restore_all((holder for holders in self._holders.values() for holder in holders), None)
+        restore_all(itertools.chain.from_iterable(self._holders.values()), None)
 
     # The walk
 
@@ -282,6 +323,7 @@ class Snapshot:
             if isinstance(thing, (torch.optim.Optimizer, Scheduler)) and not is_late:
                 optimizers.append((path, thing))
             elif id(thing) not in self.objects and id(thing) not in _unwatched:
+                self._things.append(thing)
                 self.objects[id(thing)] = path, thing
                 self._enter(path, thing)
 
@@ -307,7 +349,7 @@ class Snapshot:
         return places
 
     def _enter(self, path: str, thing: Any) -> None:
-        if type(thing) in (dict, collections.OrderedDict):  # most are the empty ones for the hooks of modules
+        if type(thing) in USUAL_DICTIONARIES:
             self._enter_container(path, thing)
         elif isinstance(thing, torch.Tensor):
             self._enter_tensor(path, thing)
@@ -448,6 +490,43 @@ class Snapshot:
         attributes = getattr(thing, "__dict__", None)
         if not isinstance(attributes, dict):
             return
+        if isinstance(thing, torch.nn.Module) and path not in self.optimizer_paths:
+            self._enter_module(path, thing, attributes)
+        else:
+            self._hold_attributes(path, thing, attributes)
+
+    def _enter_module(self, path: str, module: Any, attributes: dict[str, Any]) -> None:
+        part, contents = self._parts.get(id(module)), _contents_of(attributes)
+        if not (part and part.describes(path, contents) and self._has_room_for(part)):
+            self._add_part(path, module, attributes, contents)
+            return
+        self.places.update(part.places)
+        self.objects.update(part.objects)
+        self._holders.update(part.holders)
+        self._holders[id(module)] += part.own_holders
+        self._pending += part.pending
+
+    def _has_room_for(self, part: _Part) -> bool:
+        has_own_tables = self.objects.keys().isdisjoint(part.objects) and _unwatched.isdisjoint(part.objects)
+        return has_own_tables and self.places.keys().isdisjoint(part.places)
+
+    def _add_part(self, path: str, module: Any, attributes: dict[str, Any], contents: list[Any]) -> None:
+        others, self._pending, first = self._pending, collections.deque(), len(self._holders[id(module)])
+        self._hold_attributes(path, module, attributes)
+        pending, self._pending, own = list(self._pending), others, self._holders[id(module)][first:]
+        objects = {}
+        for place in own[-1].places:
+            if _is_empty_table(place) and id(place.value) not in self.objects and id(place.value) not in _unwatched:
+                self.objects[id(place.value)] = objects[id(place.value)] = place.path, place.value
+                self._enter_container(place.path, place.value)
+        pending = [pair for pair in pending if id(pair[1]) not in objects]
+        self._pending += pending
+        tables, holders = [table for _, table in objects.values()], {key: self._holders[key] for key in objects}
+        places = {p.path: p for holder in itertools.chain(own, *holders.values()) for p in holder.places}
+        if not any(path.endswith("'") for path in places):  # which depends on the rest of the snapshot
+            self._parts[id(module)] = _Part(module, path, contents, tables, places, objects, own, holders, pending)
+
+    def _hold_attributes(self, path: str, thing: Any, attributes: dict[str, Any]) -> None:
         merged = [name for name in _private.MODULE_MEMBERS if isinstance(thing, torch.nn.Module)]
         for members in (attributes[name] for name in merged if isinstance(attributes.get(name), dict)):
             self._hold(thing, path, members, [(f"{path}.{name}", name, None) for name in members], is_whole=True)
@@ -455,6 +534,11 @@ class Snapshot:
             self.optimizer_paths.add(f"{path}.state")
         members = [(f"{path}.{name}", name, name) for name in attributes if name not in merged]
         self._hold(thing, path, attributes, members, is_whole=True)
+
+
+def _is_empty_table(place: Place) -> bool:
+    is_table = type(place.value) in USUAL_DICTIONARIES or type(place.value) is set
+    return is_table and not place.value and str(place.name).startswith("_")
 
 
 def _slots(kind: type) -> list[str]:
@@ -473,6 +557,11 @@ def restore_all(holders: Iterable[Holder], names: Collection[str] | None) -> Non
     with _private.ignoring_subclasses():
         for holder in holders:
             container, places = holder.container, holder.places
+            if type(container) in USUAL_DICTIONARIES and (not holder.is_whole or len(container) == holder.length):
+                for place in places:  # most have their values
+                    if container.get(place.key, ABSENT) is not place.value:
+                        place.set(place.value)
+                continue
             if isinstance(container, (tuple, set)) or holder.length > MOST_ITEMS:
                 continue
             if isinstance(container, _SEQUENCES) and len(container) != holder.length:

@@ -31,18 +31,23 @@ _ONLY_OF_SHAPES = {"is_same_size", "_has_compatible_shallow_copy_type", "_assert
 _INDEXING = {"index", "index_put", "_index_put_impl"}
 _IN_TYPE_OF_OUT = {"sum", "prod", "mean", "cumsum", "cumprod", "arange", "linspace", "full", "rand", "randn"}
 _MAKING_COMPLEX = {"complex", "polar", "_fft_r2c"}
+_USUAL_ARGUMENTS = {int, float, bool, str, type(None), torch.device, torch.layout, torch.memory_format}
+_USUAL_TYPES = {torch.float32, torch.float64, torch.int64, torch.int32, torch.uint8, torch.bool}
 _DRAWS_OF_AN_OPERATION = 4  # at most
 
 
-@contextlib.contextmanager
-def _refusing_on_errors(op: Any) -> Iterator[None]:
+class _RefusingOnErrors:
     """PyTorch has accepted the arguments of an operator, so an error only shows that its translation lacks a case."""
-    try:
-        yield
-    except (Unsupported, TranslationError):
-        raise
-    except Exception as error:
-        raise _missing(op, " with these arguments") from error
+
+    def __init__(self, op: Any) -> None:
+        self.op = op
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if isinstance(error, Exception) and not isinstance(error, (Unsupported, TranslationError)):
+            raise _missing(self.op, " with these arguments") from error
 
 
 def _missing(op: Any, detail: str = "", is_complex: bool = False) -> Unsupported:
@@ -56,11 +61,28 @@ def _has_complex(args: Any, kwargs: dict[str, Any]) -> bool:
     return has_number or any(tensor.is_complex() for tensor in tensors_in(given))
 
 
+def _are_usual(args: Any) -> bool:
+    """Report whether some arguments certainly have no type of 16 bits and no complex one."""
+    for arg in args:
+        kind = type(arg)
+        if kind in (list, tuple):
+            is_usual = _are_usual(arg)
+        elif kind in _USUAL_ARGUMENTS:
+            is_usual = True
+        else:
+            is_usual = (arg.dtype if isinstance(arg, Tensor) else arg if kind is torch.dtype else None) in _USUAL_TYPES
+        if not is_usual:
+            return False
+    return True
+
+
 def _has_nothing_to_compute(op: Any, operands: list[Tensor], results: list[Tensor]) -> bool:
     """Report whether all results are empty, or follow from empty operands alone. No rule needs those cases."""
-    is_defined = "empty" not in _private.signature(op).name
-    groups = [results, operands] if is_defined else [results]
-    return any(group and not any(tensor.numel() for tensor in group) for group in groups)
+    return _are_empty(results) or _are_empty(operands) and "empty" not in _private.signature(op).name
+
+
+def _are_empty(tensors: list[Tensor]) -> bool:
+    return bool(tensors) and not any(map(Tensor.numel, tensors))
 
 
 def _is_dense(result: Any) -> bool:
@@ -77,7 +99,7 @@ def _narrowed(array: Array, tensor: Tensor) -> Array:
     return apply("shift_right_arithmetic", apply("shift_left", array, 16), 16) if tensor.is_signed() else array & 0xFFFF
 
 
-class Recorder(Tensors, _private.DispatchMode):
+class Recorder(Tensors, _private.RecordingMode):
     supports_higher_order_operators = True  # so that it can refuse them
 
     def __init__(self, stored_order: Callable[[Tensor], Sequence[int]], seeds: Collection[int] = ()) -> None:
@@ -167,9 +189,10 @@ class Recorder(Tensors, _private.DispatchMode):
 
     def _record(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
         signature = _private.signature(op)
-        name = signature.name
-        self.has_halves |= kwargs.get("dtype") in HALVES
-        kwargs = self._halves.options(args, kwargs)
+        name, is_usual = signature.name, _are_usual(args) and _are_usual(kwargs.values())
+        if not is_usual:
+            self.has_halves |= kwargs.get("dtype") in HALVES
+            kwargs = self._halves.options(args, kwargs)
         if name in _ONLY_OF_SHAPES:
             return op(*args, **kwargs)
         if signature.is_composite:  # autograd expands these, but not within a decomposition or inference_mode
@@ -179,7 +202,7 @@ class Recorder(Tensors, _private.DispatchMode):
             raise Unsupported("torch.distributed", "Remove it, and start the script once: the cluster divides the work")
         if signature.outs:
             return self._write_outs(op, signature.outs, args, kwargs)
-        if self._halves.needs_float32(op, args, kwargs):
+        if not is_usual and self._halves.needs_float32(op, args, kwargs):
             self.has_halves = True
             with self:
                 return self._halves.in_float32(op, args, kwargs)
@@ -193,7 +216,7 @@ class Recorder(Tensors, _private.DispatchMode):
                 return self._view(op, VIEWS[name], full)
             if name in _INDEXING:
                 full = (args[0], self._without_masks(name, *args[:3]), *full[2:])
-            if name in _MAKING_COMPLEX or _has_complex(args, kwargs):
+            if name in _MAKING_COMPLEX or not is_usual and _has_complex(args, kwargs):
                 rule = COMPLEX.get(f"{name}.{signature.overload}", COMPLEX.get(name))
                 return self._apply_complex(op, rule, full, kwargs) if rule else self._without_rule(op, args, kwargs)
             for table, follow in (NOISE, self._draw), (self._replaced, self._apply), (RULES, self._apply):
@@ -201,17 +224,20 @@ class Recorder(Tensors, _private.DispatchMode):
                     return follow(op, rule, full, kwargs)
         return self._without_rule(op, args, kwargs)
 
+    def _compute(self, op: Any, args: Any, kwargs: dict[str, Any]) -> Any:
+        return self.skipping.compute(op, args, kwargs) if self.skipping else op(*args, **kwargs)
+
     def _apply(self, op: Any, rule: Callable[..., Any], args: Any, kwargs: dict[str, Any]) -> Any:
         operands = self.value(args)
         if _private.signature(op).name in _matrices.FACTOR_THE_TRANSPOSE and args[0].is_contiguous():
             operands[0] = operands[0].move_axis(-1, -2)
         options = {name: self.value(arg) for name, arg in kwargs.items() if name not in _OPTIONS}
-        result = op(*args, **kwargs)
+        result = self._compute(op, args, kwargs)
         if _has_nothing_to_compute(op, tensors_in(args), tensors_in(result)):
             for tensor in tensors_in(result):
                 self._store(op, tensor, self._constant(tensor))
             return result
-        with _refusing_on_errors(op):
+        with _RefusingOnErrors(op):
             if isinstance(result, (list, tuple)):
                 tensors, arrays = result, rule(list(map(self._like, result)), *operands, **options)
             else:
@@ -236,7 +262,7 @@ class Recorder(Tensors, _private.DispatchMode):
         if _has_nothing_to_compute(op, tensors_in(args), [result]):
             self._store(op, result, self._constant(result))
             return result
-        with _refusing_on_errors(op):
+        with _RefusingOnErrors(op):
             array = rule(self._like(result), *operands, **options)
             if isinstance(array, Pair):
                 array = array.joined() if result.is_complex() else array.real
@@ -258,7 +284,7 @@ class Recorder(Tensors, _private.DispatchMode):
 
     def _view(self, op: Any, rule: Callable[..., list[View]], args: Any) -> Any:
         parent, shape, dtype = self._node(args[0]), tuple(args[0].shape), args[0].dtype
-        result = op(*args)
+        result = self._compute(op, args, {})
         tensors = tensors_in(result)
         if tensors and tensors[0].dtype != dtype:
             raise Unsupported("a view with another type", "Convert the values with `to`, or let the batch bring it")
@@ -297,7 +323,7 @@ class Recorder(Tensors, _private.DispatchMode):
         if isinstance(operands[0], Array) and operands[0].shape == out.shape and is_elementwise:
             order = memory_order(operands[0].value)
             operands = [x.broadcast_to(out.shape).transpose(order) if isinstance(x, Array) else x for x in operands]
-        with _refusing_on_errors(op):
+        with _RefusingOnErrors(op):
             drawn = rule(generator, self._like(result.permute(order)), *operands).astype(out.dtype)
         self.noise[drawn.value] = result.permute(order).clone(memory_format=torch.contiguous_format)
         self._store(op, result, drawn.transpose(inverse(order)))
@@ -366,7 +392,7 @@ class Recorder(Tensors, _private.DispatchMode):
         result, is_complex = op(*args, **kwargs), _has_complex(args, kwargs)
         reals = list(result) if isinstance(result, (list, tuple)) else [result]
         try:
-            with _refusing_on_errors(op):
+            with _RefusingOnErrors(op):
                 parts = self._decompose(op, args, kwargs)
                 parts = parts if isinstance(parts, (list, tuple)) else [parts]
                 arrays = [self._node(part).read() if isinstance(part, Tensor) else None for part in parts]
@@ -474,7 +500,7 @@ class Recorder(Tensors, _private.DispatchMode):
     def _op_as_strided(self, op: Any, tensor: Tensor, *args: Any) -> Tensor:
         """Find each element of the result in the tensor that is no view."""
         root = self._node(tensor)
-        forms = {node: form for form, node in self._nodes[tensor.untyped_storage()].items()}
+        forms = {node: form for form, node in self._nodes_beside(tensor).items()}
         while root.parent and root.parent in forms and forms[root.parent][3] == forms[root][3]:
             root = root.parent
         offset, shape, strides, _ = forms[root]

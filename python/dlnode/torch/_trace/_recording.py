@@ -32,11 +32,11 @@ from dlnode.torch._trace._code import Place, line_of
 from dlnode.torch._trace._conditions import FAILED_GUARD, Conditions, Outcomes
 from dlnode.torch._trace._dry import GivenUp, Skipping
 from dlnode.torch._trace._formulas import Formulas, StandIn
-from dlnode.torch._trace._generators import Generators
+from dlnode.torch._trace._generators import METHODS, Generators
 from dlnode.torch._trace._numbers import Number, is_plain
 from dlnode.torch._trace._observer import Observer
 from dlnode.torch._trace._optimizers import Optimizers
-from dlnode.torch._trace._reach import Scheduler, Snapshot, has_tensor_rates, numbers_in
+from dlnode.torch._trace._reach import Parts, Scheduler, Snapshot, has_tensor_rates, numbers_in
 from dlnode.torch._trace._recorder import Recorder
 from dlnode.torch._trace._results import Result
 from dlnode.torch._trace._selections import Selection
@@ -60,10 +60,11 @@ class Subject:
     free: set[str] = field(default_factory=set)  # those that the loop's body changes, and that no trace may use
     converting: tuple[dict[str, Any], ...] = ()  # the modules that apply `float` or `int` to tensors
     tables: frozenset[str] = frozenset()  # the places in which the step looks up numbers that change
+    parts: Parts = field(default_factory=dict)  # of its snapshots
 
     def snapshot(self) -> Snapshot:
         roots = {"step": self.step, "unnamed": self.variables.unnamed, **_private.global_hooks()}
-        return Snapshot(roots, self.free)
+        return Snapshot(roots, self.free, self.parts)
 
 
 class Manner(NamedTuple):
@@ -105,7 +106,7 @@ class Recording:
         self.manner, self.texts = manner, Texts(manner.hidden)
         self.graph = self.recorder.graph
         self.generators = Generators(self.graph, self.recorder.key, self.before.all(torch.Generator))
-        self.recorder.generators, self.observer = self.generators, Observer(self.generators.see)
+        self.recorder.generators, self.observer = self.generators, Observer(self.generators.see, METHODS)
         optimizers = self.before.all(torch.optim.Optimizer)
         self.optimizers = Optimizers(self.recorder, optimizers, subject.pooling, self.variables.counters)
         self.conditions, self.formulas = Conditions(self.recorder, outcomes or {}), Formulas(self._stand_in)

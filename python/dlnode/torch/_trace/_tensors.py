@@ -21,6 +21,7 @@ from dlnode.torch._rules._complex import CONJUGATE, SAME
 from dlnode.torch._rules._table import VARIABLE, Graph
 from dlnode.torch._rules._views import View
 from dlnode.torch._trace._code import Place
+from dlnode.torch._trace._storages import ByStorage
 
 Key = tuple[Any, ...]
 
@@ -38,12 +39,15 @@ _ON_CARD = (
     "With Keras, set KERAS_TORCH_DEVICE=cpu"
 )
 
+_WITHOUT_TENSORS = {int, float, bool, type(None)}
+_TYPES = {getattr(torch, name): dtype for name, dtype in TYPES.items()}
+
 
 def dtype_of(tensor: Tensor) -> str:
+    if dtype := _TYPES.get(tensor.dtype):
+        return dtype
     name = str(tensor.dtype).removeprefix("torch.")
-    if name not in TYPES:
-        raise Unsupported(f"the type {name}", _AS_REAL if tensor.is_complex() else "Convert the tensor to float32")
-    return TYPES[name]
+    raise Unsupported(f"the type {name}", _AS_REAL if tensor.is_complex() else "Convert the tensor to float32")
 
 
 def stored_type_of(tensor: Tensor) -> str:
@@ -99,12 +103,18 @@ def _as_numpy(tensor: Tensor) -> Any:
 
 
 def tensors_in(nest: Any) -> list[Tensor]:
-    if isinstance(nest, (list, tuple)):
-        return [tensor for item in nest for tensor in tensors_in(item)]
-    return [nest] if isinstance(nest, Tensor) else []
+    tensors = []
+    for item in nest if isinstance(nest, (list, tuple)) else [nest]:
+        if type(item) in _WITHOUT_TENSORS:  # Python is slow to find that an object is no Tensor
+            continue
+        if isinstance(item, (list, tuple)):
+            tensors += tensors_in(item)
+        elif isinstance(item, Tensor):
+            tensors.append(item)
+    return tensors
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class _Node:
     """A tensor. The present value of a view follows from that of its parent."""
 
@@ -157,11 +167,11 @@ class Tensors:
         self.copy_of: Callable[[Tensor], Tensor] = Tensor.clone  # a copy that nothing will change; it may exist already
         self.outside: dict[Key, Outside] = {}
         self.reads: list[Read] = []
-        self._nodes: weakref.WeakKeyDictionary[Any, dict[Key, _Node]] = weakref.WeakKeyDictionary()  # by storage
+        self._nodes = ByStorage[dict[Key, _Node]]()  # and then by the form of their tensor
 
     def define(self, tensor: Tensor, array: Array) -> None:
         """Give a new tensor its value."""
-        self._nodes[tensor.untyped_storage()] = {_form(tensor): _Node(array)}
+        self._nodes.set(tensor, {_form(tensor): _Node(array)})
 
     def note_lender(self, tensor: Tensor, array: Any) -> None:
         """A tensor from NumPy may be written once nothing else can see its array."""
@@ -173,7 +183,7 @@ class Tensors:
     def define_as_view(self, tensor: Tensor, parent: Tensor, view: View) -> None:
         """Let a copy of some elements stand for a view of them. If that matters, the check sees a difference."""
         node = self._node(parent)
-        self._nodes[tensor.untyped_storage()] = {_form(tensor): _Node(node.array, node, view)}
+        self._nodes.set(tensor, {_form(tensor): _Node(node.array, node, view)})
 
     def take_as_input(self, tensor: Tensor, source: int, order: Sequence[int]) -> Value:
         """Define a tensor by a new input, which has its axes in some order."""
@@ -181,18 +191,20 @@ class Tensors:
             raise TranslationError(f"{Place.here()}: the batch has a complex tensor. {_AS_REAL}")
         value = self.graph.input(dtype_of(tensor), pick(tensor.shape, order), source)
         node = _Node(Array(self.graph, value).transpose(inverse(order)))
-        self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = node
+        self._nodes_beside(tensor)[_form(tensor)] = node
         return value
 
     def knows(self, tensor: Tensor) -> bool:
         """Report whether a tensor has a value. A complex one that is constant or from outside needs no variable."""
-        node = self._nodes.get(tensor.untyped_storage(), {}).get(_form(tensor))
+        node = self._nodes_beside(tensor).get(_form(tensor))
         if node and tensor.is_complex():
             return not self.is_constant(tensor) and not (node.view and node.view.put is _refuse_write)
         return node is not None
 
     def value(self, arg: Any) -> Any:
         """Return the present array of a tensor, a list with those of several, or any other argument as it is."""
+        if type(arg) in _WITHOUT_TENSORS:
+            return arg
         if isinstance(arg, Tensor):
             if arg.is_complex():
                 raise Unsupported("a complex tensor that outlasts the step", _AS_REAL)
@@ -210,15 +222,21 @@ class Tensors:
     def _node(self, tensor: Tensor) -> _Node:
         if tensor.layout != torch.strided or tensor.is_nested:
             raise Unsupported("a sparse tensor", "Use dense ones, and sparse=False in embeddings")
-        if _form(tensor) not in self._nodes.get(tensor.untyped_storage(), ()):
+        nodes, form = self._nodes_beside(tensor), _form(tensor)
+        if form not in nodes:
             self._add_outside(tensor)
-        return self._nodes[tensor.untyped_storage()][_form(tensor)]
+        return nodes[form]
+
+    def _nodes_beside(self, tensor: Tensor) -> dict[Key, _Node]:
+        """Return those of all tensors with the same storage."""
+        nodes = self._nodes.get(tensor)
+        return self._nodes.set(tensor, {}) if nodes is None else nodes
 
     def _add_outside(self, tensor: Tensor) -> None:
         if tensor.device.type != "cpu":
             raise Unsupported(f"a tensor on {tensor.device}", _ON_CARD if tensor.is_cuda else _ON_CPU)
         if not tensor.numel():
-            self._nodes.setdefault(tensor.untyped_storage(), {})[_form(tensor)] = _Node(self._constant(tensor))
+            self._nodes_beside(tensor)[_form(tensor)] = _Node(self._constant(tensor))
             return
         if tensor.is_complex():
             self._add_complex(tensor)
@@ -246,4 +264,4 @@ class Tensors:
 
     def _define_view(self, tensor: Tensor, parent: _Node, view: View) -> None:
         node = _Node(parent.array, parent, view) if tensor.numel() else _Node(self._constant(tensor))
-        self._nodes[tensor.untyped_storage()].setdefault(_form(tensor), node)
+        self._nodes_beside(tensor).setdefault(_form(tensor), node)

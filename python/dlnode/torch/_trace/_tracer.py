@@ -29,7 +29,7 @@ from dlnode.torch import _private
 from dlnode.torch._cuda._cards import Cards
 from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
 from dlnode.torch._trace import _kept
-from dlnode.torch._trace._attempts import Attempts
+from dlnode.torch._trace._attempts import Attempts, try_retrace
 from dlnode.torch._trace._batches import Batch
 from dlnode.torch._trace._conditions import Outcomes, contradicts
 from dlnode.torch._trace._experience import Experience
@@ -37,7 +37,7 @@ from dlnode.torch._trace._formulas import Plain
 from dlnode.torch._trace._pooled_steps import POOLED_BATCHES
 from dlnode.torch._trace._rate_limits import add_memory
 from dlnode.torch._trace._reach import Snapshot, numbers_in
-from dlnode.torch._trace._recording import Origin, Recording, Subject
+from dlnode.torch._trace._recording import Manner, Origin, Recording, Subject
 from dlnode.torch._trace._schedulers import schedulers_of
 from dlnode.torch._trace._steps import Phase, Trace, Variable
 from dlnode.torch._trace._variables import Variables
@@ -112,6 +112,7 @@ class Tracer:
         self._wanted: Outcomes = {}  # for the batch that is being taken
         self._cached: dict[Any, list[tuple[Trace, Snapshot]]] = collections.defaultdict(list)  # by form
         self._untrusted: list[tuple[Any, Trace]] = []  # with their forms; they lack nothing else to be cached
+        self._earliest: dict[str, tuple[Batch, Trace]] = {}  # of those that are costly, for each structure
         self._witnesses: list[tuple[Trace, _kept.Family, list[Any]]] = []  # with its form, and those adopted since
         self._recorded_texts: set[tuple[Any, ...]] = set()  # each with the form of its batch
         self._placeholders: dict[Variable, Any] = {}
@@ -186,6 +187,7 @@ class Tracer:
     def _forget_traces(self) -> None:
         self._cached = collections.defaultdict(list, {form: [] for form in self._cached})
         self._untrusted.clear()
+        self._earliest.clear()
         self._witnesses.clear()
 
     def changes(self, watch: Watch) -> tuple[Snapshot, list[str], list[str]]:
@@ -200,6 +202,8 @@ class Tracer:
         self.is_current = False
         start, self._wanted = self.position(), {**self.outcomes, **(outcomes or {})}
         found = self._find(batch) if outcomes is None else None
+        if not found and outcomes is None and self._confirm_traces_like(batch):
+            found = self._find(batch)
         trace, (batch, numbers) = found or self._record(batch)
         self._latest = batch.form, trace
         self.latest_taken.append(Taken(batch, trace, numbers, start, self.position()))
@@ -484,6 +488,8 @@ class Tracer:
         if lifted != self.subject.lifted:
             cached = []
         elif may_serve and trace.structure not in experience.trusted:
+            if self.origins[trace].is_costly and all(x.structure != trace.structure for _, x in self._untrusted):
+                self._earliest[trace.structure] = recording.batch, trace
             self._untrusted = [*self._untrusted[-_MOST_TRACES:], (form, trace)]
         elif may_serve:
             cached.append((trace, trace.before))
@@ -495,8 +501,29 @@ class Tracer:
         if len(self._cached) > _MOST_TRACES:
             del self._cached[next(iter(self._cached))]
 
+    def _confirm_traces_like(self, batch: Batch) -> bool:
+        """If a form returns whose trace is not trusted yet, call the step again for the earliest form with that code.
+
+        That vouches for all forms since. Report whether it has.
+        """
+        structure = next((trace.structure for form, trace in reversed(self._untrusted) if form == batch.form), "")
+        if structure not in self._earliest:
+            return False
+        first, trace = self._earliest.pop(structure)
+        if first.form == batch.form or self._differs_from(trace.before):
+            return False
+        with self.unguarded(), self.calling(first, self.snapshot, self.counters):
+            again = try_retrace(first, self.origins[trace], Manner(is_dry=True))
+            if not again or again.digest != trace.digest:
+                return False
+        self.experience.trusted.add(structure)
+        self._cache_since_equal(trace)
+        self._cached[first.form].append((trace, trace.before))
+        return True
+
     def _cache_since_equal(self, trace: Trace) -> None:
         """Two equal traces show that no hidden state has changed between them, so those for other forms hold too."""
+        self._earliest.pop(trace.structure, None)
         alike = [pair for pair in self._untrusted if pair[1].structure == trace.structure]
         self._untrusted = [pair for pair in self._untrusted if pair[1].structure != trace.structure]
         for form, earlier in itertools.dropwhile(lambda pair: pair[1].digest != trace.digest, alike):

@@ -18,6 +18,8 @@ from dlnode.torch import _private
 from dlnode.torch._trace._reach import (
     ABSENT,
     MOST_ITEMS,
+    USUAL_DICTIONARIES,
+    USUAL_LEAVES,
     Contents,
     Holder,
     Place,
@@ -55,25 +57,32 @@ class Watch:
         with _private.ignoring_subclasses():
             self.descriptions = {place.path: self._describe(place) for place in places}
         self._whole = [holder for holder in holders if holder.is_whole]
-        self._sized, self._lengths = [x.container for x in self._whole], [x.length for x in self._whole]
         counted = (holder for holder in self._whole if not holder.is_named)
         self.descriptions |= {f"the length of {holder.path}": str(holder.length) for holder in counted}
-        self.signature = hashlib.sha256(repr(sorted(self.descriptions.items())).encode()).digest()
 
+    @functools.cached_property
+    def signature(self) -> bytes:
+        paths = sorted(self.descriptions)
+        text = "\0".join([*paths, *map(self.descriptions.__getitem__, paths)])
+        return hashlib.sha256(text.encode(errors="backslashreplace")).digest()
+
+    @functools.cached_property
+    def _fixed(self) -> list[Place]:
         changing = {place.path for place in self.numbers}
-        self._fixed = [place for place in places if place.path not in changing and place.is_assignable]
-        by_tensors = [holder for holder in self._whole if _is_keyed_by_tensors(holder, changing)]
-        self._items, apart = _Items(by_tensors), {id(holder.container) for holder in by_tensors}
-        by_reader = collections.defaultdict(list)
-        for place in (place for place in self._fixed if id(place.container) not in apart):
-            by_reader[_reader_of(place)].append(place)
-        self._others = by_reader.pop(None, [])
-        self._groups = [_Group(read, group) for read, group in by_reader.items() if read]
+        return [place for place in self.places if place.path not in changing and place.is_assignable]
+
+    @functools.cached_property
+    def _comparison(self) -> _Comparison:
+        return _Comparison(self._whole, self._fixed, {place.path for place in self.numbers})
 
     def _describe(self, place: Place) -> str:
         value = place.value
         if place.path in self.lifted and numbers_in(value):
             return f"numbers {[isinstance(x, (int, np.integer)) for x in numbers_in(value)]}"
+        if type(value) in USUAL_LEAVES:
+            return repr(value)
+        if type(value) in USUAL_DICTIONARIES:
+            return type(value).__name__
         if isinstance(place.container, Contents):
             return f"{getattr(place.container.owner, 'shape', '')} {hash(value)}"
         if isinstance(value, torch.Tensor) and not torch.nn.parameter.is_lazy(value):
@@ -87,15 +96,12 @@ class Watch:
     def is_current(self) -> bool:
         """Report quickly whether nothing but the lifted numbers has been assigned since the snapshot."""
         with _private.IgnoringSubclasses():
-            return (
-                list(map(len, self._sized)) == self._lengths  # so each index is valid
-                and all(map(_Group.is_current, self._groups))
-                and self._items.is_current()
-                and all(place.get() is place.value for place in self._others)
-            )
+            return self._comparison.is_current()
 
     def changes(self, later: Watch) -> list[str]:
         """Return the paths at which a later part has another description. The most telling one is the first."""
+        if self.descriptions == later.descriptions:
+            return []
         paths = {**self.descriptions, **later.descriptions}
         changed = [path for path in paths if self.descriptions.get(path) != later.descriptions.get(path)]
         return sorted(changed, key=lambda path: (path not in self.descriptions, len(path)))
@@ -152,6 +158,28 @@ class Watch:
         restore_all(self._holders, self.names)
 
 
+class _Comparison:
+    """Compares the lengths of some containers and the values of some places with those of their snapshot."""
+
+    def __init__(self, whole: list[Holder], fixed: list[Place], changing: set[str]) -> None:
+        self._sized, self._lengths = [x.container for x in whole], [x.length for x in whole]
+        by_tensors = [holder for holder in whole if holder.places and _is_keyed_by_tensors(holder, changing)]
+        self._items, apart = _Items(by_tensors), {id(holder.container) for holder in by_tensors}
+        by_reader = collections.defaultdict(list)
+        for place in (place for place in fixed if id(place.container) not in apart):
+            by_reader[_reader_of(place)].append(place)
+        self._others = by_reader.pop(None, [])
+        self._groups = [_Group(read, group) for read, group in by_reader.items() if read]
+
+    def is_current(self) -> bool:
+        return (
+            list(map(len, self._sized)) == self._lengths  # so each index is valid
+            and all(map(_Group.is_current, self._groups))
+            and self._items.is_current()
+            and all(place.get() is place.value for place in self._others)
+        )
+
+
 class _Group:
     """Places that one built-in function can read."""
 
@@ -181,7 +209,7 @@ def _is_keyed_by_tensors(holder: Holder, changing: set[str]) -> bool:
     """Report so only for a dictionary of which no item may change."""
     is_plain = type(holder.container) in (dict, collections.defaultdict)
     are_fixed = (isinstance(place.key, torch.Tensor) and place.path not in changing for place in holder.places)
-    return is_plain and 0 < len(holder.places) == holder.length and all(are_fixed)
+    return is_plain and len(holder.places) == holder.length and all(are_fixed)
 
 
 def _reader_of(place: Place) -> Callable[[Any, Any], Any] | None:
