@@ -262,8 +262,8 @@ type Batch struct {
 	// so that many nodes receive work. The last update of an epoch may have fewer steps, and each keeps its weight.
 	// Schedules and steps_per_epoch still count steps. It needs "definitions: keras" or feed.calls.
 	Pooled int `yaml:"pooled,later,omitempty"`
-	// The factor by which a pooled update of layers multiplies the learning rate. Schedules, reduce_on_plateau and the
-	// reported rates remain those of one step. 0 means 1.
+	// The factor by which a pooled update of layers multiplies the learning rate, unless the steps overshoot.
+	// Schedules, reduce_on_plateau and the reported rates remain those of one step. 0 means 1.
 	RateFactor float64 `yaml:"rate_factor,later,omitempty"`
 	// The number of pooled updates during which that factor grows linearly from 1 to RateFactor.
 	RateWarmup int `yaml:"rate_warmup,later,omitempty"`

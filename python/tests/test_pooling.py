@@ -10,7 +10,7 @@ import keras
 import numpy as np
 import pytest
 from common import fit, flat, floats, hash_of, stack
-from dlnode.keras import TranslationError
+from dlnode.keras import TranslationError, _pooling
 from keras import callbacks, layers, ops, optimizers
 
 pytestmark = pytest.mark.traced
@@ -355,10 +355,11 @@ def test_short_updates_do_not_outrun_the_correction_of_adam(is_traced: bool) -> 
 
 
 @pytest.mark.long
-def test_steps_that_overshoot_lower_the_factor_also_in_the_next_fit() -> None:
+@pytest.mark.parametrize("loss", ["mse", own_mse])
+def test_steps_that_overshoot_lower_the_factor_also_in_the_next_fit(loss: Any) -> None:
     """The rate is stable on this parabola, but each update with the whole factor would multiply the weight by -2.6."""
     layer = layers.Dense(1, use_bias=False, kernel_initializer="ones")
-    model = stack((1,), layer, optimizer=optimizers.SGD(0.6), loss=own_mse)
+    model = stack((1,), layer, optimizer=optimizers.SGD(0.6), loss=loss)
     ones = np.ones((12 * MACHINES * BATCH, 1), "float32")
 
     def train(*epochs: int) -> Any:
@@ -370,7 +371,25 @@ def test_steps_that_overshoot_lower_the_factor_also_in_the_next_fit() -> None:
 
     at_once = train(2)
     assert abs(at_once) < 1e-3
-    assert train(1, 1) == at_once
+    assert train(1, 1) == pytest.approx(at_once, rel=1e-4 if loss == "mse" else 0, abs=0)  # layers choose new grids
+
+
+@pytest.mark.long
+def test_translated_and_traced_models_have_the_same_limit() -> None:
+    """Each has its own code for the rule. The kernel has more elements than the sample."""
+    keras.utils.set_random_seed(3)
+    x, y = floats(10 * MACHINES * BATCH, 400) / 100 + 0.1, floats(10 * MACHINES * BATCH, 3) / 100 + 1
+    memories = []
+    for loss in "mse", own_mse:
+        keras.utils.set_random_seed(2)
+        model = stack((400,), layers.Dense(3), optimizer=optimizers.SGD(0.22), loss=loss)
+        model.optimizer.iterations.assign(3000)
+        fit(model, x, y, BATCH, shuffle=False, **FAST_LINK)
+        memories.append(flat([_pooling.memory_of(model.optimizer)]))
+    translated, traced = memories
+    assert 1.1 < traced[0] < MACHINES - 0.1
+    np.testing.assert_allclose(translated[:4], traced[:4], rtol=1e-3)
+    assert_near(translated[4:], traced[4:])
 
 
 class Carried(layers.Layer):  # type: ignore[misc]

@@ -156,5 +156,6 @@ const (
 
 	StoredActivations Rule = 13 // The stages of a traced step pass normalized activations and reversed kernels on.
 
-	GuessedPooling Rule = 14 // Pooled batches share counters, variables get means, and Adam misses short updates.
+	GuessedPooling  Rule = 14 // Pooled batches share counters, variables get means, and Adam misses short updates.
+	FixedRateFactor Rule = 14 // Pooled layers keep the factor of their rate, even if the steps overshoot.
 )

@@ -74,6 +74,9 @@ func WatchSum(s *State, parallel ParallelFor) uint64 {
 func (s *State) watchedVectors() [][]float32 {
 	block := int(s.Transition % watchBlocks)
 	vectors := [][]float32{s.params[:s.dense]}
+	if s.stability != nil {
+		vectors = append(vectors, s.stability)
+	}
 	for _, slot := range s.watchedSlots {
 		vectors = append(vectors, s.slots[slot])
 	}

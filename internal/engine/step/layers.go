@@ -96,8 +96,10 @@ func (*layerTrainer) carriedLen(*Attempt) int { return 0 }
 func (l *layerTrainer) update(t *Task, s *State, a *Attempt, vd *Verdict, mean Gradient, parallel ParallelFor) {
 	t.addToEpoch(s, a, vd)
 	t.weighShortUpdate(s, a, mean)
+	next := t.stabilityAfter(s, mean.Dense)
 	l.stepping.apply(t, s, a, mean.Dense, parallel)
 	t.updateTables(s, a, mean.Tables, parallel)
+	copy(s.stability, next)
 	commitGrids(s.TrainExps, vd.scalar, t.slacksOf(Update).scalar)
 }
 

@@ -163,7 +163,13 @@ func (m *Meta) startOfPeriod(number int) *PeriodStart {
 }
 
 // learned returns the parameters and the optimizer state, not copies.
-func (s *State) learned() [][]float32 { return append([][]float32{s.params}, s.slots...) }
+func (s *State) learned() [][]float32 {
+	all := append([][]float32{s.params}, s.slots...)
+	if s.stability != nil {
+		all = append(all, s.stability)
+	}
+	return all
+}
 
 // allocatePeriodStart allocates or drops the vectors of the copy, as the metadata says.
 func (s *State) allocatePeriodStart() {
@@ -181,7 +187,11 @@ func (t *Task) periodStartTensors(s *State) []checkpoint.Tensor {
 	if s.periodStart == nil {
 		return nil
 	}
-	start := &State{params: s.periodStart[0], slots: s.periodStart[1:], dense: s.dense, denseSlots: s.denseSlots}
+	start := &State{params: s.periodStart[0], dense: s.dense, denseSlots: s.denseSlots}
+	start.slots = s.periodStart[1:][:len(s.slots)]
+	if s.stability != nil {
+		start.stability = s.periodStart[1+len(s.slots)]
+	}
 	start.Next, start.averaged = Evaluate, s.averaged
 	start.findTables(t)
 	all := slices.Concat(tensors.Of(t.Trained, "", start.params), t.slotTensors(start), start.rawTensors())

@@ -69,13 +69,42 @@ func (t *Task) mostInMicrobatch() int {
 
 // rateFactor returns the number by which the next update of a state multiplies the learning rate.
 func (t *Task) rateFactor(s *State) float64 {
+	return min(t.warmedFactor(s), s.stability.limit(t.mostFactor()))
+}
+
+// warmedFactor is rateFactor without the limit.
+func (t *Task) warmedFactor(s *State) float64 {
 	b := t.Job.Batch
 	if b.RateFactor == 0 {
 		return 1
 	}
-	updates := (s.Inherited + s.Step) / uint64(t.scheme.batches()) // so the warm-up has a length in batches
-	progress := min(1, float64(updates+1)/float64(max(1, b.RateWarmup)))
+	progress := min(1, float64(t.warmupUpdates(s)+1)/float64(max(1, b.RateWarmup)))
 	return 1 + float64((b.RateFactor-1)*progress)
+}
+
+// warmupUpdates counts only full updates, so that the warm-up has a length in batches.
+func (t *Task) warmupUpdates(s *State) uint64 {
+	return (s.Inherited + s.Step) / uint64(t.scheme.batches())
+}
+
+// mostFactor returns the value to which the limit of the factor recovers.
+func (t *Task) mostFactor() float64 { return max(t.Job.Batch.RateFactor, float64(t.scheme.batches())) }
+
+// newStability returns that of a new optimizer, or nil if the factor of the rate has no limit.
+func (t *Task) newStability() stability {
+	if t.Job.Batch.RateFactor <= 1 || numerics.FixedRateFactor.In(t.Job.Numerics) {
+		return nil
+	}
+	return make(stability, stabilityLen)
+}
+
+// stabilityAfter returns the memory as it will be after an update with some mean gradient, which that overwrites.
+func (t *Task) stabilityAfter(s *State, mean []float32) stability {
+	next := slices.Clone(s.stability)
+	if next != nil {
+		next.remember(mean, t.scheme.sample, t.warmupUpdates(s), t.warmedFactor(s), t.mostFactor())
+	}
+	return next
 }
 
 // weighShortUpdate scales the mean gradient of layers if an update has pooled fewer steps than usual, so that each step

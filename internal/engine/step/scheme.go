@@ -25,6 +25,8 @@ type scheme struct {
 	batching
 	quantization *quantization // nil if the sums are exact
 	stepping
+
+	sample []int // the elements of a pooled gradient that stand for all: see pooled_stability.go
 }
 
 // newScheme returns the scheme of a job. gradients has the windows of the sum that may be quantized.
@@ -36,6 +38,7 @@ func newScheme(j *job.Job, steps stepping, gradients []exact.Window) scheme {
 	}
 	if j.Batch.Pooled > 0 {
 		s.batching = pooledBatches{count: j.Batch.Pooled}
+		s.sample = sampleOf(gradients)
 	}
 	return s
 }

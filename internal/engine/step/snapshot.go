@@ -112,7 +112,7 @@ func (l *layerTrainer) slotTensors(t *Task, s *State) (all []checkpoint.Tensor) 
 			all = append(all, slotTensor(name, table.Tensor, s.tables[k].slots[i]))
 		}
 	}
-	return all
+	return append(all, s.stability.tensors()...)
 }
 
 // slotTensor returns a tensor's part of a vector of the optimizer state, which values begins with.

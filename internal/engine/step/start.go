@@ -54,7 +54,7 @@ func (t *Task) initStart(fill transfer) error {
 	if inherits && t.Trained == t.Model { // otherwise WithNumerics may need the optimizer state of frozen layers
 		from.State = append(t.slotTensors(s), s.rawTensors()...)
 	}
-	if inherits && len(s.slots) > 0 && t.inheritsSteps() {
+	if hasState := len(s.slots) > 0 || s.stability != nil; inherits && hasState && t.inheritsSteps() {
 		if s.Inherited, err = optimizerSteps(t.from); err != nil {
 			return fmt.Errorf("fork: %w", err)
 		}
@@ -64,7 +64,11 @@ func (t *Task) initStart(fill transfer) error {
 
 // copySlots copies the optimizer state of a checkpoint to a new state, and reports whether it suits the task.
 func (t *Task) copySlots(s *State, from *checkpoint.Snapshot) bool {
-	return t.sharesDefinitions(from) && tensors.CopyToZeros(t.slotTensors(s), from.State) == nil
+	wanted := t.slotTensors(s)
+	if !slices.ContainsFunc(from.State, isStability) {
+		wanted = slices.DeleteFunc(wanted, isStability)
+	}
+	return t.sharesDefinitions(from) && tensors.CopyToZeros(wanted, from.State) == nil
 }
 
 // sharesDefinitions reports whether a checkpoint's job has the same definitions, which give an optimizer state its

@@ -34,7 +34,8 @@ type State struct {
 	slots  [][]float32 // the optimizer state: denseSlots vectors for params[:dense], then those for params[dense:]
 	best   []float32   // params of the best epoch, see Task.restore; nil if there is none yet, or the job needs none
 
-	periodStart [][]float32 // params and slots as they were at Meta.PeriodStart; nil without that
+	stability   stability   // the rest of the optimizer state, in pooled layers
+	periodStart [][]float32 // params and the optimizer state as they were at Meta.PeriodStart; nil without that
 
 	dense      int          // the number of parameters outside the sparse tables
 	denseSlots int          // see slots
@@ -140,7 +141,7 @@ func (s *State) allocate(t *Task) {
 
 // clearSlots replaces the optimizer state by new vectors of zeros, which use no memory until they are written.
 func (s *State) clearSlots(t *Task) {
-	s.slots = nil
+	s.slots, s.stability = nil, t.newStability()
 	vectors, length := t.trainer.slotShape(t)
 	for range vectors {
 		s.slots = append(s.slots, pages.Float32s(length))

@@ -44,7 +44,7 @@ func (*layerTrainer) readStart(t *Task, path string) (*checkpoint.Snapshot, []da
 	if w := t.Job.Weights; w != nil && w.OptimizerStep > 0 {
 		initial = NewState(t)
 		initial.Inherited = uint64(w.OptimizerStep)
-		if err := task.ReadOptimizerState(path, t.inheritedSlots(initial)); err != nil {
+		if err := task.ReadOptimizerState(path, t.inheritedSlots(initial), isStability); err != nil {
 			return nil, nil, t.Job.Blame("weights.optimizer_step", err)
 		}
 	}
@@ -56,7 +56,7 @@ func (*layerTrainer) readStart(t *Task, path string) (*checkpoint.Snapshot, []da
 // inheritedSlots lists the part of a state that weights.optimizer_step loads: that of the job's optimizers, for the
 // trainable tensors. The outer step of rounds starts without momentum.
 func (t *Task) inheritedSlots(s *State) []checkpoint.Tensor {
-	wanted := map[string]bool{}
+	wanted := map[string]bool{stabilityName: true}
 	for _, slot := range slices.Concat(t.Optimizer.Slots(), t.tableSlots()) {
 		for _, x := range t.Trained.Tensors() {
 			wanted[task.SlotName(slot, x.Name)] = x.Use == nn.Weight

@@ -15,8 +15,9 @@ const slotPrefix = "optimizer/"
 // SlotName returns the name of a tensor's part of a vector of the optimizer state.
 func SlotName(slot, tensor string) string { return slotPrefix + slot + "/" + tensor }
 
-// ReadOptimizerState fills tensors from a weights file, which must have each with the same name and shape.
-func ReadOptimizerState(path string, state []checkpoint.Tensor) (err error) {
+// ReadOptimizerState fills tensors from a weights file, which must have each with the same name and shape,
+// unless it may lack one.
+func ReadOptimizerState(path string, state []checkpoint.Tensor, mayLack func(checkpoint.Tensor) bool) (err error) {
 	f, err := weights.Open(path)
 	if err != nil {
 		return err
@@ -24,6 +25,9 @@ func ReadOptimizerState(path string, state []checkpoint.Tensor) (err error) {
 	defer func() { err = errors.Join(err, f.Close()) }()
 	for _, x := range state {
 		stored, ok := f.Find(x.Name)
+		if !ok && mayLack(x) {
+			continue
+		}
 		if !ok {
 			return fmt.Errorf("%s has no tensor %s (to start with a new optimizer, remove optimizer_step)", path, x.Name)
 		}

@@ -88,6 +88,7 @@ var ruleTests = []struct{ dir, run, rules string }{
 	{"internal/engine/step", "FrozenTensors", "FrozenTensorsInState UnindexedBase"},
 	{"internal/engine/step", "RepeatsNothing", "UnguessedRanges"},
 	{"internal/engine/step", "AfterASpike", "CoarseGrids"},
+	{"internal/engine/step", "StepsThatOvershoot", "FixedRateFactor"},
 	{"internal/engine/step", "EpochMeans", "MeansCountSkipped"},
 	{"internal/engine/step", "AboutEqualTokens", "UndealtShards"},
 	{"internal/engine/step", "ReadsMostSamplesOnce", "DefaultEvalRanges"},

@@ -53,8 +53,8 @@ class Pooling:
         """Return the share of its corrected value that a moment has reached, if it has begun at 0."""
         return 1 - beta**steps
 
-    def describe(self, plan: Json, are_sgd: Iterable[bool], has_limit: bool = True) -> str:
-        """Say what a plan changes in a program with some optimizers. `has_limit` is about the factor of the rate."""
+    def describe(self, plan: Json, are_sgd: Iterable[bool]) -> str:
+        """Say what a plan changes in a program with some optimizers."""
         size, sync = plan["batch"]["global"], plan.get("sync", {})
         steps, bits = sync.get("local_steps", 0), sync.get("bits", 4)
         if steps > 1:
@@ -70,7 +70,7 @@ class Pooling:
         )
         sentences = [
             f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
-            f"The learning rate is {' or '.join(factors)}" + (", or less if the steps overshoot" if has_limit else ""),
+            f"The learning rate is {' or '.join(factors)}, or less if the steps overshoot",
             "Schedules, weight decay, moving averages and, with Adam, the second moment keep their pace in samples",
         ]
         if steps:

@@ -205,12 +205,16 @@ class Limit:
 
     def __init__(self) -> None:
         self.value, self.usual, self.recent = math.inf, 0.0, torch.zeros(())
+        self.trend = self.variance = 0.0
 
     def follow(self, gradient: Tensor, updates: float, factor: float) -> None:
         square = float(gradient.square().sum())
         self.usual = self.usual or square
         against = -float((gradient * self.recent).sum() / self.recent.norm()) if self.recent.any() else 0
-        if updates >= 10 and (excess := against / math.sqrt(self.usual)) > 1:
+        excess = against and against / math.sqrt(self.usual)
+        surprise, deviation = max(-1.5, min(excess, 1.5)) - self.trend, math.sqrt(self.variance)
+        self.trend, self.variance = self.trend + surprise / 5, 0.995 * self.variance + 0.005 * surprise**2
+        if updates >= 10 and excess > 1 and (excess > 6 * deviation or self.trend > 1.5 * deviation):
             self.value = max(1, min(self.value, factor) / min(excess, 2))
         else:
             self.value *= 1.002

@@ -1,12 +1,14 @@
 """`machines=` follows its rules for each kind of variable, or refuses."""
 
 import copy
+import json
 import os
 import random
 from typing import Any
 
 import pytest
 import torch
+from dlnode._run import _plans, _stability
 from dlnode.torch import Cluster, TranslationError
 from loops import assert_same, batches, seed, trainer
 from pooled_loops import CLASSES, OPTIMIZERS, PARTS, SAMPLES, WIDTH, Limit, Loop
@@ -122,6 +124,42 @@ def test_steps_that_overshoot_lower_the_factor(step: str) -> None:
     torch.testing.assert_close(second.weight.data, wanted, rtol=0, atol=1e-3)
     assert second.optimizer.param_groups[0]["pooled_stability"][0].item() == pytest.approx(limit.value, rel=1e-3)
     assert second.optimizer.param_groups[0]["lr"] == Valley.RATE
+
+
+def test_noise_in_one_direction_does_not_lower_the_factor_for_long() -> None:
+    seed()
+    memory = torch.zeros(_stability.MEMORY)
+    for done, gradient in enumerate(torch.randn(1500, 1)):
+        memory = _stability.remembered(torch, memory, gradient, torch.tensor(done), torch.tensor(8.0), 8)
+    assert memory[0] == 8
+
+
+@pytest.mark.long
+def test_the_limit_costs_no_pass_over_the_gradient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A test for NaN would, and so would a slice of the mean, which the nodes otherwise never store."""
+    functions, plan_step = [], _plans.plan_step
+
+    def planning(directory: Any, file: bytes, *flags: str) -> Any:
+        functions.append(json.loads(file)["steps"][0]["function"])
+        return plan_step(directory, file, *flags)
+
+    monkeypatch.setattr(_plans, "plan_step", planning)
+    weight = nn.Parameter(torch.ones(3000))
+    optimizer = optim.SGD([weight], 0.1)
+
+    def step(x: Any) -> None:
+        optimizer.zero_grad()
+        (weight @ x).sum().backward()
+        optimizer.step()
+
+    with many(2) as cluster:
+        list(cluster.train(step, torch.ones(2, 3000, 2)))
+    (function,) = functions
+    makers = [{"op": "input"}] * len(function["inputs"]) + [op for op in function["ops"] for _ in op["results"]]
+    (sample,) = (op for op in function["ops"] if op["op"] == "slice" and op["ranges"][0]["stride"] > 1)
+    assert makers[sample["args"][0]]["op"] != "multiply"
+    tests = (op for op in function["ops"] if op["op"] in ("is_finite", "equal", "not_equal"))
+    assert not [op for op in tests if len(set(op["args"])) == 1]
 
 
 class Refused:

@@ -12,7 +12,7 @@ from dlnode._json import Json
 from dlnode._refusals import NeedsFeed, Refusals, SeveralShapes, require
 from dlnode._run import _checkpoints, _job_file
 from dlnode._run._workspace import Run
-from dlnode.keras import _optimizer, _variables
+from dlnode.keras import _optimizer, _pooling, _variables
 from dlnode.keras._arguments import Request
 from dlnode.keras._callbacks import _logs
 from dlnode.keras._callbacks._changes import Watch
@@ -123,7 +123,11 @@ class TranslatedModel(Converted):
         return columns + ([["weight"]] if self.has_weights else [])
 
     def other_tensors(self, step: int) -> dict[str, Tensor]:
-        return _optimizers.state(self.model.optimizer, self.tensors) if step else {}
+        tensors = _optimizers.state(self.model.optimizer, self.tensors) if step else {}
+        if step and self.pooling:
+            memory = _pooling.memory_of(self.model.optimizer)
+            tensors["optimizer/pooled_stability"] = Tensor(memory, tuple(memory.shape))
+        return tensors
 
     @property
     def trained(self) -> dict[str, Tensor]:
@@ -137,8 +141,10 @@ class TranslatedModel(Converted):
         if step := run.optimizer_step + _checkpoints.manifest(checkpoint)["step"]:
             _optimizer.set_iterations(self.optimizer, step)
             for name in self.load(checkpoint / "state.safetensors", tensors, watch):
-                variable = tensors[name].variable  # local steps have no first moment
+                variable = tensors[name].variable  # local steps have no first moment, and no limit of a factor
                 watch.assign(variable, np.zeros(variable.shape, "float32"))
+            if self.pooling:
+                _pooling.note_loaded([self.optimizer])
 
     def logs(self, values: dict[str, float], is_validation: bool = False) -> dict[str, Any]:
         return {key: values[name] for key, name in sorted(self.objectives.scalars.items()) if name in values}

@@ -33,7 +33,7 @@ def _pooled(t: TranslatedModel, pooling: Pooling, job: Json, sizing: Sizing, dir
     if fed:
         question["feed"] = {"training": True, "largest_batch": job["batch"]["global"]}
     answer = ask(t, directory, question, "plan", "--pooled", f"--machines={pooling.batches}", sizing.link_flag)
-    answer["notes"].insert(0, pooling.describe(answer, [is_sgd(t.optimizer)], has_limit=False))
+    answer["notes"].insert(0, pooling.describe(answer, [is_sgd(t.optimizer)]))
     if answer.get("sync", {}).get("local_steps", 1) > 1:
         return answer
     answer["batch"]["rate_factor"] = pooling.rate_factor(is_sgd(t.optimizer))

@@ -15,9 +15,10 @@ from dlnode._graph._functions import TYPES
 from dlnode._graph._state import Held
 from dlnode._refusals import Refusals, TranslationError, require
 from dlnode._run._pooling import Pooling
+from dlnode.keras import _pooling
 from dlnode.keras._objects import runs_eagerly
 from dlnode.keras._private import all_layers
-from dlnode.keras._traced import _effects, _lower, _rate_limits
+from dlnode.keras._traced import _effects, _lower
 from dlnode.keras._traced._lower import Lowered
 from dlnode.keras._traced._origins import Origins
 from dlnode.keras._traced._pooled import pooled
@@ -147,7 +148,7 @@ class Captured:
         """Return a copy whose state ends with the memories. Its file has no steps."""
         tracer, extended = self.tracer, copy.copy(self)
         extended.state = self.state.copy()
-        extended.memories = {optimizer: _rate_limits.memory_of(optimizer) for optimizer in tracer.origins.optimizers}
+        extended.memories = {optimizer: _pooling.memory_of(optimizer) for optimizer in tracer.origins.optimizers}
         for memory in extended.memories.values():
             extended.state.add("optimizer", tracer.backend.identity(memory))
         extended.file = extended.encode([])

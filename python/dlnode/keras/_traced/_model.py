@@ -19,13 +19,13 @@ from dlnode._graph._state import WEIGHT_ROLES
 from dlnode._json import Json
 from dlnode._refusals import NeedsFeed, Refusals, require
 from dlnode._run._workspace import Run
-from dlnode.keras import _private, _variables
+from dlnode.keras import _pooling, _private, _variables
 from dlnode.keras._arguments import Request
 from dlnode.keras._callbacks._changes import Watch
 from dlnode.keras._converted import CHUNK_VALUES, Converted
 from dlnode.keras._data._batches import Batch, in_float32, rows
 from dlnode.keras._data._source import SEVERAL_SHAPES, Source
-from dlnode.keras._traced import _obstacles, _rate_limits
+from dlnode.keras._traced import _obstacles
 from dlnode.keras._traced._batches import for_step
 from dlnode.keras._traced._capture import Captured, capture
 from dlnode.keras._traced._eager import EagerSteps
@@ -286,7 +286,7 @@ class TracedModel(Converted):
     def load_others(self, checkpoint: Path, tensors: dict[str, Tensor], run: Run, watch: Watch) -> None:
         """The tensors include the step of each optimizer."""
         self.load(checkpoint / "state.safetensors", tensors, watch)
-        _rate_limits.note_loaded(self.captured.memories)
+        _pooling.note_loaded(self.captured.memories)
 
     # The logs
 

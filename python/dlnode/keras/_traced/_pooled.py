@@ -133,6 +133,7 @@ class _Updates:
         limit = _stability.limit(ops, memory, batches)
         if strides := _stability.strides([math.prod(gradient.shape) for gradient in gradients]):
             sample = ops.concatenate([ops.reshape(gradients[i], (-1,))[::stride] for i, stride in strides.items()])
+            sample = sample * (1 / batches)  # as translated models have it, which may continue with this memory
             applied = applied_optimizers(optimizer)
             done = ops.floor_divide(applied[0].iterations, batches)
             factor = functools.reduce(ops.maximum, (self._factor(one, done) for one in applied))
