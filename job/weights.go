@@ -21,6 +21,8 @@ type Weights struct {
 	From string `yaml:"from" json:"-"`
 	// The expected SHA-256 of the file.
 	SHA256 string `yaml:"sha256,omitempty" json:"-"`
+	// Models on the Hugging Face Hub, as OWNER/NAME, from which hosts may download equal tensors.
+	Published []string `yaml:"published,omitempty" json:"-"`
 	// The layers to load, such as [conv1, block*]. By default, all layers found in the file are loaded.
 	Layers []string `yaml:"layers,omitempty"`
 	// Maps layer names in the file to layer names in the model. A * matches any text, which replaces the * in the new name.

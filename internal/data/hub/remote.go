@@ -59,7 +59,7 @@ func (f *remoteFile) ReadAt(p []byte, offset int64) (n int, err error) {
 }
 
 func interrupted(err error) error {
-	return retry.Transient(fmt.Errorf("the download of the header was interrupted: %w; try again", err))
+	return retry.Transient(fmt.Errorf("the download was interrupted: %w; try again", err))
 }
 
 func (f *remoteFile) Close() (err error) {

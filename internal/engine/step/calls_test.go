@@ -142,6 +142,20 @@ func TestACallMayEvaluateWithoutAStep(t *testing.T) {
 	}
 }
 
+func TestTheStateOfACallWithoutAnySamplesIsOffered(t *testing.T) {
+	t.Parallel()
+	tr := testjobs.Traced{Fed: true, Calls: true, Epochs: 9}
+	task := must(openTraced(t, tr))(t)
+	calls := []call{{batches: 1, scale: 1, evaluates: true}, {}}
+	r := callSolo(t, tr, task, task.Start(), calls...)
+	for _, c := range calls {
+		finishCall(t, r, c)
+	}
+	if s := r.state; len(s.History) != 2 || !s.Feed.Pauses || !IsAtEpochEnd(s) || HasOnlyEvaluated(task, s) {
+		t.Errorf("it ends with %+v", s.Meta)
+	}
+}
+
 func TestOnlyAProgramWithCallsMayLackATrainStep(t *testing.T) {
 	t.Parallel()
 	onlyTests := func(file *program.File) {

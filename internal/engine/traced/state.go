@@ -104,7 +104,8 @@ func (p *Program) placeVariables(all []program.Variable) error {
 			continue
 		}
 		isFloat32 := v.Shape.Type == program.Float32 && v.Storage == ""
-		if v.len = v.storedLen(); !isFloat32 {
+		v.len = v.storedLen()
+		if !isFloat32 {
 			shape = []int{v.len}
 		}
 		list, what := &p.Others, "optimizers and metrics"

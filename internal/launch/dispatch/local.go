@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"sync"
@@ -12,8 +13,10 @@ import (
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/dataset"
 	"github.com/dlnode/dlnode/internal/data/diag"
+	"github.com/dlnode/dlnode/internal/data/hub"
 	"github.com/dlnode/dlnode/internal/engine/nights"
 	"github.com/dlnode/dlnode/internal/engine/step"
+	"github.com/dlnode/dlnode/internal/launch/host"
 	"github.com/dlnode/dlnode/internal/launch/pipe"
 	"github.com/dlnode/dlnode/internal/launch/runner"
 	"github.com/dlnode/dlnode/internal/node/inbox"
@@ -43,7 +46,8 @@ type local struct {
 	// These are set by load.
 	version, step uint64 // of the newest state
 	finished      bool
-	start         func() *swarm.State // the initial state of a fork, or nil
+	start         func() *swarm.State    // the initial state of a fork, or nil
+	published     func() []hub.Published // the public files that have pieces of that
 	data          func() (*dataset.Share, error)
 }
 
@@ -122,8 +126,24 @@ func (l *local) load(ctx context.Context) error {
 		}
 		return nil
 	})
+	l.published = sync.OnceValue(func() []hub.Published { return l.locatePublished(ctx) })
 	l.data = sync.OnceValues(func() (*dataset.Share, error) { return l.task.Share(ctx) })
 	return l.dir.RememberJob(l.jobFile)
+}
+
+// locatePublished looks for the initial weights in the models that the job names.
+func (l *local) locatePublished(ctx context.Context) (all []hub.Published) {
+	if l.task.Job.Weights == nil || l.start() == nil {
+		return nil
+	}
+	for _, model := range l.task.Job.Weights.Published {
+		found, err := hub.Locate(ctx, model, l.start().Contents())
+		if err != nil {
+			l.log.Warn("cannot read the cache of a model, so this machine sends its weights", "model", model, "error", err)
+		}
+		all = append(all, found...)
+	}
+	return all
 }
 
 // pruneNights removes the checkpoints and the journals of earlier nights that the fetched one makes obsolete.
@@ -162,6 +182,9 @@ func (l *local) recordContinuation(e report.Event) error {
 func (l *local) answer(ctx context.Context, r pipe.Request) ([]byte, error) {
 	switch p, name := pull.Of(r.Name); p {
 	case pull.Start:
+		if name == host.PublishedName {
+			return json.Marshal(l.published())
+		}
 		return l.start().Answer(name, r.Offset)
 	case pull.Checkpoints:
 		return pull.Answer(l.checkpoints, name, r.Offset, r.Length)

@@ -74,7 +74,8 @@ func CopyLedger(ctx context.Context, from Peer, path string) error {
 	return CopyFile(ctx, from, pull.Checkpoints.Join(ledger.Name).Name, path, func(Transfer) {})
 }
 
-// copyStart stores the initial state of a fork. Only the pieces that the cache lacks are sent.
+// copyStart stores the initial state of a fork. The client sends only the pieces that are neither in the cache nor
+// published.
 func (s *session) copyStart(ctx context.Context, o *Orders, fork func(*checkpoint.Snapshot) (*step.Task, error)) error {
 	store, err := checkpoint.Open(checkpoint.OS(), s.Dir.run().Checkpoints())
 	if err != nil || files.Exists(store.Path(o.Invitation.Run, 0)) {
@@ -97,6 +98,7 @@ func (s *session) copyStart(ctx context.Context, o *Orders, fork func(*checkpoin
 	if err != nil {
 		return err
 	}
+	s.copyPublished(ctx, state, cfg)
 	start, err := state.Copy(ctx, cfg)
 	if err != nil {
 		return err

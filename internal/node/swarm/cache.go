@@ -25,7 +25,7 @@ func (c *copier) loadCached() {
 	var size int64
 	for i, p := range c.pieces {
 		size += p.size()
-		if !c.Cache.load(p) {
+		if c.have.Bit(i) == 0 && !c.Cache.load(p) {
 			c.total += p.size()
 			continue
 		}

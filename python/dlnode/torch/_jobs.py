@@ -455,7 +455,7 @@ class Jobs:
         store_batch(directory / "example", examples)
         values = (variable.stored(variable.value, entry) for variable, entry in zip(demand.variables, entries))
         save_variables(directory / _job_file.WEIGHTS, entries, values)
-        _job_file.write_job(directory / "job.yaml", _job(form, plan, program, list(examples)), {})
+        _job_file.write_job(directory / "job.yaml", _job(form, plan, program, list(examples), _published(main)), {})
         form.files = _interrupted.hashes_of_job(directory)
         return self.workspace.add(directory, "torch", 0, version=_interrupted.VERSION, given=form.as_json()), form
 
@@ -471,12 +471,18 @@ def _example(array: Any, samples: int) -> Any:
     return rows.astype("float32") if rows.dtype.kind == "u" else rows
 
 
-def _job(form: Form, plan: Json, program: bytes, inputs: list[str]) -> Json:
+def _published(step: Step) -> list[str]:
+    """Return the names by which Transformers has loaded the step's models. Those of directories do no harm."""
+    names = (vars(module).get("name_or_path") for module in step.trace.before.all(torch.nn.Module))
+    return sorted({name for name in names if isinstance(name, str) and name.count("/") == 1})
+
+
+def _job(form: Form, plan: Json, program: bytes, inputs: list[str], published: list[str]) -> Json:
     arrays = {"path": "example", "inputs": [{"name": name} for name in inputs], "allow_nonfinite": True}
     return {
         "name": "torch",
         "data": {"arrays": arrays},
-        "weights": {"from": _job_file.WEIGHTS},
+        "weights": {"from": _job_file.WEIGHTS} | ({"published": published} if published else {}),
         "program": {"steps": program.decode()},
         **{name: plan[name] for name in ("batch", "sync") if name in plan},
         "feed": {"training": True, "validation": True, "largest_batch": form.largest, "calls": True},
