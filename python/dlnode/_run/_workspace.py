@@ -204,7 +204,8 @@ class Workspace:
 
     def candidates(self) -> list[Run]:
         """Return the runs that a fit may continue, the oldest first."""
-        runs = [run for run in read_runs(self.path) if not _locks.is_held(run.path / _LOCK)]
+        own = {run.path for run in self.runs}  # whose locks would be waited for in vain
+        runs = [run for run in read_runs(self.path) if run.path not in own and not _locks.is_held(run.path / _LOCK)]
         needed: set[str | None] = {mark.parent.name for mark in self.path.glob(f"*/{_NEEDED}")}
         for run in reversed(runs):
             if run.result is None or run.path.name in needed:
