@@ -2,6 +2,7 @@
 
 import ctypes
 import gc
+import mmap
 import platform
 
 import numpy as np
@@ -12,6 +13,7 @@ from dlnode.torch._trace._reach import Snapshot
 
 _LARGE_TENSOR = 1 << 16  # elements
 _LARGE_STATE = 1 << 29  # bytes
+_HUGE_BYTES = 4 << 20
 
 _GLIBC = ctypes.CDLL(None) if platform.libc_ver()[0] == "glibc" else None
 
@@ -26,6 +28,14 @@ def clone(tensor: torch.Tensor) -> torch.Tensor:
         return tensor.clone()
     memory = torch.frombuffer(np.empty(tensor.nbytes, "uint8"), dtype=tensor.dtype)  # a recording replaces from_numpy
     return memory.view(tensor.shape).copy_(tensor)
+
+
+def fill_with_zeros(storage: torch.UntypedStorage) -> None:
+    """Most of the time for untouched memory goes into page faults, so ask for huge pages as NumPy does."""
+    if _GLIBC and storage.nbytes() >= _HUGE_BYTES:
+        start = storage.data_ptr() // mmap.PAGESIZE * mmap.PAGESIZE
+        _GLIBC.madvise(ctypes.c_void_p(start), ctypes.c_size_t(storage.nbytes()), mmap.MADV_HUGEPAGE)  # only a hint
+    storage.fill_(0)
 
 
 def has_large_state(snapshot: Snapshot) -> bool:

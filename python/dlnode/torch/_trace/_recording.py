@@ -180,7 +180,7 @@ class Recording:
                 if (tensor := variable.tensor_in(trace.after)) is None or not skipping.is_uninitialized(tensor):
                     continue
                 if variable.value is None or 0 in tensor.stride():
-                    tensor.untyped_storage().fill_(0)
+                    _memory.fill_with_zeros(tensor.untyped_storage())
                 else:
                     tensor.data.copy_(variable.value)
 
