@@ -10,6 +10,7 @@ import json
 import math
 import os
 import shutil
+from collections.abc import Callable
 from pathlib import Path
 
 from dlnode._data._results import Reported
@@ -31,6 +32,8 @@ class States:
         self._flags = ["--device=auto"] if placement.may_use_cards and not placement.is_remote else []
         self._owner = os.getpid()  # a fork leaves the files to that process
         self.directory = run / "states"
+        self.base_directory = self.directory / "base"
+        self.before_base: Callable[[int], None] | None = None  # gets the step of the next base
         self.base: Path | None = None  # None for the initial state
         self.base_step = 0
         self.base_batches = 0  # of the feed; the later ones must be kept
@@ -99,7 +102,9 @@ class States:
 
     def _set_base(self, state: Path) -> None:
         """Replace the base by a state within the result of `_new_directory`."""
-        new, kept = self.directory / "next", self.directory / "base"
+        new, kept = self.directory / "next", self.base_directory
+        if self.before_base:
+            self.before_base(_checkpoints.manifest(state)["step"])
         _remove(kept)
         self._note_base(new.rename(kept) / state.relative_to(new))
 

@@ -21,7 +21,7 @@ Python traces the step, and Go computes it:
       _turns                    when a signal handler or a thread may use it
       _lost                     what stands for a gradient that the nodes have not kept
       _jobs, _nodes             the run that computes a call; its feed, results and states
-      _runs/                    what a repeated script gets back from dir=
+      _runs/                    what a repeated script gets back from dir=; the states that stay on the nodes
 
 All of them may use _private, which has the private names of PyTorch.
 """

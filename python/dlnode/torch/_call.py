@@ -7,6 +7,7 @@ and never on timing. So their draws of random numbers interleave in the same way
 """
 
 import collections
+import contextlib
 import math
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from typing import Any, NamedTuple
@@ -30,6 +31,7 @@ from dlnode.torch._trace._conditions import FAILED_GUARD
 from dlnode.torch._trace._experience import Experience
 from dlnode.torch._trace._steps import Variable
 from dlnode.torch._trace._tracer import Position, Taken, Tracer
+from dlnode.torch._turns import pausing_threads
 from dlnode.torch._updates import Update, Updates
 
 _PLANNED = 16  # the batches whose steps are traced before the nodes get any
@@ -74,6 +76,8 @@ class Call:
         self.objects = Objects(is_training, self._recompute, self._set_free)
         cards = Cards() if jobs.options.device else None
         self.tracer = self.objects.tracer = Tracer(step, jobs.pooling, experience, self.objects.unguarded, cards)
+        self.tracer.variables.lags, self.tracer.variables.load = jobs.deferral.lags, jobs.deferral.give_up
+        self.on_release: Callable[[], None] = lambda: None  # guards the tensors that lag, before any other code runs
         self.source = Source(batches, axis, self.tracer, self.objects.reading)
         self._lost = [path for path, tensor in self.tracer.snapshot.tensors.items() if isinstance(tensor, Lost)]
         self.updates = Updates(self.tracer, self.source, is_training, self._lost)
@@ -120,6 +124,7 @@ class Call:
         nodes = self._nodes = self.jobs.nodes_for(demand, self.updates.seed)
         nodes.on_progress = _Reading(self, nodes).advise
         self._written = [variable for variable in demand.variables if variable in demand.written]
+        nodes.may_keep_state = self.is_training and self.jobs.deferral.considers(nodes, self._written)
         self._first, self._audited = demand.first.first, self._last
         self._passed.clear()
         has_sent_all = False
@@ -222,7 +227,14 @@ class Call:
     def _end_epoch(self, nodes: Nodes, demand: Demand) -> None:
         self.objects.arm()
         self.tracer.attempts.collect(self.tracer.snapshot)
-        digests = demand.digests | nodes.last_state(self._written)
+        deferral, counters = self.jobs.deferral, self._last.position.counters
+        is_final = nodes.may_keep_state and not self.updates.peek(1) and not self.updates.error
+        if is_final and deferral.allows(nodes, self._written, counters, self.tracer.snapshot):
+            ended = deferral.leave(nodes, self._written, counters)
+        else:
+            ended = nodes.last_state(self._written)
+        self.jobs.lineage.note(ended, nodes.names_of(self._written))
+        digests = demand.digests | ended
         for variable, index in nodes.layout.places.items():
             nodes.digests[index] = digests.get(variable)
         self.model_hash, nodes.model_hash = nodes.model_hash, None
@@ -317,6 +329,7 @@ class Call:
         nodes = self._nodes
         if not nodes or self._last is self._base or not self._written:
             return {}
+        self.jobs.deferral.give_up()
         nodes.journal.end()  # a restart would have to compute all steps again too
         if nodes.has_state_after(self._last.batches - self._first):
             remedy = "It is faster to train on itertools.islice(batches, n) at a time, and to use the model in between"
@@ -343,10 +356,13 @@ class Call:
         is_as_shown = objects.is_in_body and objects.last.moment is shown.moment  # a body keeps its own changes
         if not is_as_shown:
             self.tracer.show(shown.moment)
-        if not (is_as_shown and objects.is_loaded):
-            objects.load({}, shown)
-        objects.release(shown, () if self._base.batches else self._lost)
-        self.is_done = True
+        with pausing_threads() if self.jobs.deferral else contextlib.nullcontext():
+            if not (is_as_shown and objects.is_loaded):
+                objects.load({}, shown)
+            objects.release(shown, () if self._base.batches else self._lost)
+            self.is_done = True
+            if self.jobs.deferral:
+                self.on_release()
         self.source.close()
         objects.turns.end()
 

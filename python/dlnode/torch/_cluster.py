@@ -21,6 +21,7 @@ from dlnode.torch._runs._hashes import ModelHash
 from dlnode.torch._trace._code import users_line
 from dlnode.torch._trace._experience import Experience
 from dlnode.torch._trace._schedulers import noting_new_schedulers
+from dlnode.torch._turns import undisturbed
 
 OLDEST, NEWEST = "2.11", "2.16"  # the supported releases of PyTorch; CI tests both
 
@@ -85,6 +86,7 @@ class Cluster(Options):
         """Return `map(step, batches)`, computed by the nodes. The results are the same, apart from random numbers.
 
         With the last result, or when the loop is left, the models and optimizers that `step` reaches have their state.
+        A large one may stay on the nodes until its first use.
 
         Args:
             step: Takes a batch, and returns any nest of tensors and numbers. Python runs it only to trace it.
@@ -171,16 +173,18 @@ class _Session:
             raise ValueError("the cluster was closed before the results of its call were read. Read them within `with`")
         self.unstarted -= 1
         self._end_call()
-        self.jobs.begin_call(step, is_training)
-        self.page.begin_call(step, batches, is_training)
-        lag = self.jobs.lag
-        lag.wire.disarm()
-        try:
-            call = self._call = Call(self.jobs, self.experience, step, batches, axis, is_training)
-        finally:
-            lag.wire.arm()
-        if self.jobs.shelf:
+        lag, deferral = self.jobs.lag, self.jobs.deferral
+        deferral.begin_call()
+        with lag.lock, undisturbed() if deferral else contextlib.nullcontext():
+            self.jobs.begin_call(step, is_training)
+            self.page.begin_call(step, batches, is_training)
+            lag.wire.disarm()
+            try:
+                call = self._call = Call(self.jobs, self.experience, step, batches, axis, is_training)
+            finally:
+                lag.wire.arm()
             call.objects.tripwire.outer, lag.wire.turn = lag.wire, call.objects.tripwire.turn
+            call.on_release = lambda: self.settle(call)
             lag.begin_call(lambda: call.tracer.traces)
         return call
 
@@ -190,6 +194,7 @@ class _Session:
         if call.is_done and tripwire.outer:
             tripwire.outer = None
             self.jobs.lag.end_call(call.tracer.subject.snapshot, (tensor for tensor, _ in tripwire.tensors))
+            self.jobs.deferral.end_call()
         if call.is_done:
             call.tracer.variables.forget_values()
         self.jobs.lag.rearm()
@@ -205,6 +210,7 @@ class _Session:
                     call.abandon()
             except BaseException as error:
                 self._failure = error
+                self.jobs.deferral.give_up()  # since that use disarms all tensors
                 call.objects.fail_on_use(error)
             raise
         finally:
@@ -213,7 +219,8 @@ class _Session:
     def _end_call(self, has_failed: bool = False) -> None:
         call, failure, self._call, self._failure = self._call, self._failure, None, None
         if call:
-            call.objects.tripwire.disarm()
+            if not call.is_done or failure:  # otherwise only the tensors that lag are armed
+                call.objects.tripwire.disarm()
             try:
                 call.abandon(has_failed)
             finally:

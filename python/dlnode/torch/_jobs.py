@@ -33,11 +33,13 @@ from dlnode._run._tensors import save_variables
 from dlnode._run._workspace import Run, Workspace
 from dlnode.torch._nodes import Nodes, Outcome
 from dlnode.torch._runs import _interrupted
+from dlnode.torch._runs._deferred import Deferral
 from dlnode.torch._runs._finished import Candidate, End, Shelf
 from dlnode.torch._runs._hashes import digests_of
 from dlnode.torch._runs._identity import Identity, hash_of_code, hash_of_json, hash_of_tensors, this_tracer
 from dlnode.torch._runs._journal import CorruptError, Head, Journal
 from dlnode.torch._runs._lag import Lag
+from dlnode.torch._runs._lineage import Lineage, is_name
 from dlnode.torch._runs._old_journal import COMPARED_UPDATES, OldJournal
 from dlnode.torch._runs._replay import Replay
 from dlnode.torch._runs._slots import Form, Slot, State, entries_of
@@ -71,7 +73,7 @@ class Demand:
         full = [step for step in reversed(counts) if step.samples == self.size]
         self.main = max(full, key=lambda step: (len(_trained(step)), counts[step]))
         self.example = next(t for update in updates for t in update.batches if t.trace is self.main.trace)
-        self.digests = digests_of(self.variables)
+        self.digests: dict[Variable, str] = {}  # or the names of the values that only the nodes have
         self._covered = weakref.WeakSet(counts)
 
     def covers(self, update: Update) -> bool:
@@ -86,9 +88,13 @@ class Demand:
     def identity(self, plan: Json, code: str) -> Identity:
         """Return that by which a repeated script recognizes this call."""
         paths, values = [v.path for v in self.variables], [self.digests.get(v) for v in self.variables]
-        steps, settings = [self.main.computation, self.first.steps[0].computation], self.first.batches[0].settings
-        key = hash_of_json([values, steps, settings, plan.get("batch"), plan.get("sync")])
+        key = self.key(plan, self.digests)
         return Identity(key, this_tracer(), code, paths, values, hash_of_tensors(self.first), self.is_training)
+
+    def key(self, plan: Json, digests: dict[Variable, str]) -> str:
+        steps, settings = [self.main.computation, self.first.steps[0].computation], self.first.batches[0].settings
+        values = list(map(digests.get, self.variables))
+        return hash_of_json([values, steps, settings, plan.get("batch"), plan.get("sync")])
 
 
 def _trained(step: Step) -> list[tuple[int, ...]]:
@@ -111,7 +117,9 @@ class Jobs:
         self._stopped: Run | None = None  # the latest with a call that the loop has left, perhaps by an error
         self._ended: Form | None = None  # of the latest run that has ended
         self.shelf = None if workspace.is_private else Shelf(workspace)
-        self.lag = Lag(self._need_state)
+        self.lag, self.lineage = Lag(self._need_state, watches_always=bool(self.shelf)), Lineage()
+        self.deferral = Deferral(self.lag, workspace, is_enabled=not (self.shelf or self.pooling or options.device))
+        self._lineage = ""  # as in the Head of the next epoch
         _interrupted.remove_useless(workspace)
 
     def begin_call(self, step: Callable[[Any], Any], is_training: bool) -> None:
@@ -127,7 +135,7 @@ class Jobs:
         """Stop the nodes. After an error, all stays that a repeated script can use."""
         has_failed = True
         try:
-            if self.lag and not error:
+            if self.deferral or self.lag and not error:
                 self.lag.use("the cluster ends")
             has_failed = bool(error)
         finally:
@@ -162,11 +170,10 @@ class Jobs:
     def nodes_for(self, demand: Demand, seed: int | None) -> Nodes:
         """Return nodes that have begun an epoch for some updates."""
         self._largest = max(self._largest, demand.size)
-        demand.digests |= digests_of(set(self.lag.adopt()) & set(demand.variables))
-        demand.digests |= {
-            v: content.digest for v, content in self.lag.variables.items() if v in demand.digests and content.digest
-        }
-        identity = demand.identity(self._plan(demand) if demand.is_training else {}, self._code)
+        self._find_digests(demand)
+        plan = self._plan(demand) if demand.is_training else {}
+        identity = demand.identity(plan, self._code)
+        self._lineage = demand.key(plan, self.lineage.names_of(demand.digests))
         has_old_rules = bool(self.pooling and self.pooling.is_guessing)
         identity.tracer = _OLD_TRACER if has_old_rules else identity.tracer
         if self._is_asleep and not self.lag:
@@ -180,15 +187,30 @@ class Jobs:
             require(fits, f"the resumed call of an earlier release cannot take batch {demand.first.first}. {remedy}")
             self._begin(demand, identity, finished, seed)
         assert self.nodes, "they have begun the epoch"
-        self.nodes.code, self.nodes.tracer = self._code, identity.tracer
+        self.nodes.code, self.nodes.tracer, self.nodes.lineage = self._code, identity.tracer, self._lineage
+        self.nodes.on_state = self.deferral.note_state
         if self.shelf:
             self.nodes.on_end = functools.partial(self._keep, self.shelf, self.nodes.journal, demand.variables)
         return self.nodes
 
+    def _find_digests(self, demand: Demand) -> None:
+        self.lag.adopt()
+        if resolved := self.deferral.take_resolved():
+            self.lineage.resolve(resolved)
+            if self.nodes:
+                self.nodes.digests = [digest and resolved.get(digest, digest) for digest in self.nodes.digests]
+        lagging = {v: content.digest for v, content in self.lag.variables.items() if content.digest}
+        demand.digests = digests_of(variable for variable in demand.variables if variable not in lagging)
+        demand.digests |= {variable: lagging[variable] for variable in demand.variables if variable in lagging}
+
     def _begin(self, demand: Demand, identity: Identity, finished: list[Candidate], seed: int | None) -> None:
         nodes = self.nodes
         places = self._places(nodes, demand) if nodes else None
-        if nodes and places is None and nodes.has_trained and not nodes.has_died:
+        if nodes and self.deferral:
+            if not self._keeps_lagging(nodes, places, demand):
+                self.lag.use("the next call needs another run")
+                places = places if nodes.is_idle else None
+        elif nodes and places is None and nodes.has_trained and not nodes.has_died:
             self.lag.use("the next call needs another run")
         elif self.lag and not finished:
             self.lag.use("the script continues with a call that it has not finished before")
@@ -201,6 +223,7 @@ class Jobs:
             places = {variable: index for index, variable in enumerate(demand.variables)}
         keeps_files = demand.is_training or self.shelf
         journal = Journal(nodes.run.path if keeps_files else None, _head(nodes, identity, demand, places, seed))
+        journal.head.lineage = self._lineage if any(map(is_name, demand.digests.values())) else ""
         journal.clear()
         nodes.begin(demand.variables, places, journal)
         if isinstance(nodes, Replay) and nodes.is_asleep:
@@ -295,6 +318,13 @@ class Jobs:
             self.shelf.note_needed()
         if self.lag and isinstance(self.nodes, Replay):
             self.nodes.wake(reason)
+        self.deferral.load()
+
+    def _keeps_lagging(self, nodes: Nodes, places: dict[Variable, int] | None, demand: Demand) -> bool:
+        """Report whether a call can do without the values that only the nodes have."""
+        if places is None or not places.keys() >= self.lag.variables.keys() & set(demand.variables):
+            return False
+        return self._spares_lagging(nodes, places, demand)
 
     def _spares_lagging(self, nodes: Nodes, places: dict[Variable, int], demand: Demand) -> bool:
         """Report whether the run still has all lagging values after a call."""
@@ -341,7 +371,8 @@ class Jobs:
             head = Head.read(run.path)
         except FileNotFoundError:  # another script has just finished it
             return False
-        indices = identity.find_in(head.identity)
+        has_same_lineage = head.lineage == self._lineage
+        indices = list(range(len(demand.variables))) if has_same_lineage else identity.find_in(head.identity)
         if indices is None or not self._has_rules_of(_interrupted.form_of(run, head)):
             return False
         found = zip(demand.variables, (None if index is None else head.places[index] for index in indices))

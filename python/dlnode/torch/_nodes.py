@@ -1,15 +1,18 @@
 """A run whose nodes are up. Each call is one epoch of its feed, or several if its later batches need more."""
 
 import contextlib
+import hashlib
 import math
 import os
 import re
 import shutil
 import weakref
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Collection, Container, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, NamedTuple
+
+import numpy as np
 
 from dlnode._data import _blocks
 from dlnode._data._encoding import Flags, Tensors, hash_of
@@ -27,9 +30,10 @@ from dlnode._run._workspace import Run
 from dlnode.torch._runs._hashes import FixedWeights, ModelHash, digest_of, is_intact
 from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json, short_hash
 from dlnode.torch._runs._journal import Journal
+from dlnode.torch._runs._lineage import name_of
 from dlnode.torch._runs._slots import Form, Reader, Slot, State
 from dlnode.torch._trace._results import Words
-from dlnode.torch._trace._steps import Layout, Step, Variable
+from dlnode.torch._trace._steps import Layout, Step, Variable, idle_test
 from dlnode.torch._updates import Update
 
 _SAVES_PER_STATE = 16  # the feed has so many times the bytes of the state between two checkpoints that it asks for
@@ -60,6 +64,9 @@ class Nodes:
         self.digests: list[str | None] = [None] * len(form.slots)  # of the values that the nodes have
         self.on_progress: Callable[[Json], None] = _ignore
         self.on_end: Callable[[Outcome], None] = _ignore  # is called before the journal ends
+        self.on_state: Callable[[Path, Collection[Variable]], None] = lambda *_: None  # that has become the variables'
+        self.may_keep_state = False  # whether the running epoch waits for the choice of `keep_state` or `last_state`
+        self.lineage = ""  # a hash of the start of the running epoch, by the names of its values
         self.code = self.tracer = ""  # as in the Identity of the running call
         self.has_trained = False  # whether an epoch has changed its state
         self.model_hash: ModelHash | None = None  # once the latest epoch has trained to its end
@@ -69,6 +76,7 @@ class Nodes:
         self._main = _job_file.read(run.path / "job.yaml")["program"]["steps"].encode()
         self._programs, self._fixed_weights = Programs(), FixedWeights()
         self._keys: weakref.WeakKeyDictionary[Step, tuple[bytes, str]] = weakref.WeakKeyDictionary()  # in this epoch
+        self._marks = hashlib.sha256()  # of the batches of this epoch
         self._indices: dict[Variable, int] = {}  # in the call
         self._is_open = self._is_stopped = False
         self._earlier = 0  # the batches that an earlier process has sent
@@ -95,10 +103,22 @@ class Nodes:
         return bool(self._events and self._events.has_exited)
 
     @property
-    def is_idle(self) -> bool:
+    def is_up(self) -> bool:
+        return not self._is_stopped and not self.has_died
+
+    @property
+    def is_waiting(self) -> bool:
         """Whether it can begin another epoch."""
-        is_up = not self._is_stopped and not self.has_died
-        return is_up and not self._is_open and self.writer.position.epoch <= self.form.calls
+        return self.is_up and not self._is_open and self.writer.position.epoch <= self.form.calls
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether it can take another call. If it has kept a state, it needs a further epoch to hand that over."""
+        return self.is_waiting and self.writer.position.epoch + bool(self.states.before_base) <= self.form.calls
+
+    @property
+    def can_keep_state(self) -> bool:
+        return self.may_keep_state and self.writer.position.epoch < self.form.calls
 
     def find_slot(
         self, free: Mapping[int, Slot], variable: Variable, digest: str | None, is_written: bool, wants_path: bool
@@ -122,6 +142,7 @@ class Nodes:
         self._indices = {variable: index for index, variable in enumerate(variables)}
         self._state = self._failure = self.model_hash = None
         self._keys.clear()
+        self._marks, self.may_keep_state = hashlib.sha256(), False
 
     def send(self, update: Update, is_last: bool, seed: int | None) -> None:
         """Give the nodes an update, unless an earlier process has."""
@@ -137,9 +158,14 @@ class Nodes:
             facts = encode_numbers(numbers), settings, computation, self.tracer, flags, batch.uses_blake3
             mark = Mark(data, self.form.part, *facts)
             self._append(Fed(batch, mark))
+            self._marks.update(f"{data}{computation}".encode())
             self.sent += 1
-        if is_last and is_training and self.writer.position.epoch == self.journal.epoch:
-            self._write(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
+        if is_last and is_training and not self.may_keep_state and self.writer.position.epoch == self.journal.epoch:
+            self._ask_for_state()
+
+    def _ask_for_state(self) -> None:
+        """The nodes offer the state after an epoch whose validation is empty."""
+        self._write(Tensors([], 0).divided(1), Flags.VALIDATES | Flags.IS_LAST)
 
     def _program(self, step: Step, words: Words) -> tuple[bytes, str]:
         """Return the program of a step, and a hash of what it computes."""
@@ -262,6 +288,8 @@ class Nodes:
 
     def last_state(self, variables: list[Variable]) -> dict[Variable, str]:
         """End the epoch, give some variables their values after it, and return the digests of these."""
+        if self.may_keep_state:
+            self._ask_for_state()
         while self.layout.kind == "train" and not self._state:
             self.wait()
         offered, self.on_progress = self._state, _ignore
@@ -270,7 +298,8 @@ class Nodes:
         if state:
             for variable, value in self._read(state, variables):  # one at a time, so that no second state is in memory
                 values[variable] = variable.value = value
-            self.model_hash = ModelHash(self._indices, self._fixed_parts(values.keys()))
+            self.on_state(state, variables)
+            self.model_hash = self.hash_of_model(variables)
         outcome = self._outcome(self.sent, False, values, state)
         if outcome.state:
             self.digests, self.has_trained = outcome.state.digests, True
@@ -282,9 +311,45 @@ class Nodes:
         self._is_open = False
         return outcome.digests
 
-    def _fixed_parts(self, written: Container[Variable]) -> dict[Variable, str]:
-        """Return the SHA-256 of the weights that the epoch has only read."""
-        return self._fixed_weights.parts(variable for variable in self._indices if variable not in written)
+    def keep_state(self, variables: list[Variable], known: Mapping[Variable, Any]) -> dict[Variable, str]:
+        """End the epoch, whose state stays on the nodes. Return the names of its values, or the digests if known."""
+        self.journal.end()  # first, since a resumed call would wait for its state
+        self.on_progress = _ignore
+        idle = self._divided([np.zeros(1, "uint8")], 1, as_text(idle_test(self.layout)))
+        self._write(idle, Flags.VALIDATES | Flags.IS_LAST)
+        digests = self.names_of(variables) | {variable: digest_of(value) for variable, value in known.items()}
+        for variable in variables:
+            variable.value = known[variable] if variable in known else variable.outdated_value()
+            self.digests[self.layout.places[variable]] = digests[variable]
+        self.states.end_process()
+        self._is_open = False
+        return digests
+
+    @contextlib.contextmanager
+    def handing_over(self) -> Iterator[Path]:
+        """Give a block the state that the nodes have kept. They must be waiting."""
+        self._is_open, self._state = True, None
+        self._ask_for_state()
+        while not (offered := self._state):
+            self.wait()
+        state = self._verified(offered, self.writer.position.steps)
+        yield state
+        self.states.end_process()
+        if offered == state:
+            self.states.keep_epoch(offered)
+        self._is_open = False
+
+    def names_of(self, variables: list[Variable]) -> dict[Variable, str]:
+        """Return those of the values that the epoch has given to some variables. A scalar has none."""
+        trail = self.lineage + self._marks.hexdigest()
+        return {v: name_of(trail, self._indices[v]) for v in variables if math.prod(v.shape) > 1}
+
+    def hash_of_model(
+        self, written: list[Variable], lagging: Container[Variable] = (), load: Callable[[], None] | None = None
+    ) -> ModelHash:
+        """The other arguments are as for a ModelHash."""
+        fixed = (variable for variable in self._indices.keys() - written if variable not in lagging)
+        return ModelHash(self._indices, self._fixed_weights.parts(fixed), lagging, load)
 
     def _verified(self, offered: Path, step: int) -> Path:
         """Return the state of an epoch. If that is corrupt, this machine computes it again."""
@@ -312,6 +377,7 @@ class Nodes:
         self.states.keep_checkpoint(step)
         state = self.states.after(step)
         values = dict(self._read(state, variables))
+        self.on_state(state, variables)
         if self._is_stopped and self.on_end is not _ignore:
             self.has_trained = True
             self.on_end(self._outcome(end, True, values, state))

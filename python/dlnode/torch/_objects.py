@@ -212,7 +212,7 @@ class Objects:
     def require_unchanged(self) -> None:
         """Refuse changes that no tripwire notices, since they go through NumPy."""
         tracer, first = self.tracer, self.tracer.traces[0].before
-        constants = (variable for variable in tracer.read if variable not in tracer.variables.written)
+        constants = (v for v in tracer.read if v not in tracer.variables.written and not v.is_outdated)
         changed = [v.path for v in constants if _differs(v.tensor_in(tracer.snapshot), v.value)]
         changed += Watch(first, tracer.names, tracer.subject.lifted).changed_arrays() if first.progress else ()
         if changed:
@@ -242,7 +242,9 @@ class Objects:
         self.tripwire.disarm()
         for variable in self.tracer.variables.written - shown.lacking:
             tensor, value = variable.tensor_in(shown.moment.watch.snapshot), values.get(variable, variable.value)
-            if tensor is not None and value is not None:
+            if variable.is_outdated and variable not in values:
+                _lost.find(tensor)
+            elif tensor is not None and value is not None:
                 _assign(tensor, value)
 
     def release(self, shown: Shown, lost: Collection[str]) -> None:

@@ -11,7 +11,7 @@ import gc
 import itertools
 import weakref
 from collections.abc import Callable, Container, Iterable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
@@ -29,7 +29,14 @@ _UNNOTICED = (
     "In place of torch.tensor(p) or x.data = p, write p.detach().clone() or x.data = p.detach()"
 )
 
-_armed: dict[int, tuple[torch.Tensor, Callable[[], None]]] = {}  # by id, with the function that gets each use
+
+class _Armed(NamedTuple):
+    tensor: torch.Tensor
+    wire: Any
+    trip: Callable[[], None]  # gets each use
+
+
+_armed: dict[int, _Armed] = {}  # by id
 _sealed: dict[int, torch.UntypedStorage] = {}  # by the id of an armed tensor
 _found_aliases = weakref.WeakValueDictionary[int, torch.Tensor]()  # by id
 
@@ -44,7 +51,7 @@ def function_name(function: Any) -> str:
 def _armed_class(plain: Any) -> type:
     def use(cls: Any, function: Any, kinds: Any, args: Any = (), kwargs: Any = None) -> Any:
         name, is_getter = function_name(function), getattr(function, "__name__", "") == "__get__"
-        if name not in HARMLESS or name in ("requires_grad", "grad") and not is_getter:
+        if name not in HARMLESS or name in ("requires_grad", "grad") and not is_getter and _minds_setting(args[0]):
             for tensor in tensors_in([*args, *(kwargs or {}).values()]):
                 _trip(tensor)
         with _private.ignoring_subclasses():
@@ -60,10 +67,43 @@ def _armed_class(plain: Any) -> type:
     return armed
 
 
+def _minds_setting(tensor: torch.Tensor) -> bool:
+    armed = _armed.get(id(tensor))
+    return not armed or bool(armed.wire.minds_attributes)
+
+
 def _trip(tensor: torch.Tensor) -> torch.Tensor:
     if armed := _armed.get(id(tensor)):
-        armed[1]()
+        armed.trip()
     return tensor
+
+
+class _Reporting:
+    """Stands in for a function that reads tensors unreported. It equals that one, which PyTorch looks up in sets."""
+
+    def __init__(self, function: Any, reads_all: bool) -> None:
+        functools.update_wrapper(self, function)
+        self.function, self.reads_all = function, reads_all
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        armed = (each.tensor for each in list(_armed.values()))
+        for tensor in armed if self.reads_all else tensors_in([*args, *kwargs.values()]):
+            _trip(tensor)
+        return self.function(*args, **kwargs)
+
+    def __eq__(self, other: object) -> bool:
+        return other is self or other is self.function
+
+    def __hash__(self) -> int:
+        return hash(self.function)
+
+
+def report_all_reads(is_wanted: bool) -> None:
+    """Let the usual functions that read unreported trip the wire, or end that. No step may be traced meanwhile."""
+    for module, name in (torch, "tensor"), (torch, "as_tensor"), (torch, "asarray"), (torch.jit, "script"):
+        function = getattr(module, name, None)
+        if function and is_wanted != isinstance(function, _Reporting):
+            setattr(module, name, _Reporting(function, module is torch.jit) if is_wanted else function.function)
 
 
 def _has_memory(tensor: torch.Tensor) -> bool:
@@ -108,6 +148,22 @@ def bypassing(tensor: torch.Tensor) -> Iterator[None]:
         yield
 
 
+def is_guardable(tensor: torch.Tensor) -> bool:
+    """Report whether only this tensor has its memory: no view, no array of NumPy and no other process."""
+    with _private.ignoring_subclasses():
+        if tensor.layout != torch.strided or not tensor.is_cpu:
+            return False
+        storage = tensor.untyped_storage()
+    if _private.tensors_on(storage) != 1 or not storage.resizable():
+        return False
+    was_sealed = id(tensor) in _sealed
+    _unseal(tensor)  # or the question would abort the process
+    is_shared = storage.is_shared()
+    if was_sealed:
+        _seal(tensor)
+    return not is_shared
+
+
 def _unseal(tensor: torch.Tensor) -> None:
     if (storage := _sealed.pop(id(tensor), None)) is not None:
         _private.seal(storage, None)
@@ -132,6 +188,7 @@ class Tripwire[T]:
         self._tensors: dict[int, tuple[torch.Tensor, T]] = {}
         self._aliases: set[int] = set()  # the keys of those that `find_aliases` has added
         self.is_armed = False  # whether all of them are
+        self.minds_attributes = True  # whether it is a use to set `grad` or `requires_grad`, as zero_grad does
         self.outer: Tripwire[Any] | None = None  # is armed and disarmed with this one, and learns of a use first
 
     @property
@@ -159,7 +216,7 @@ class Tripwire[T]:
             return
         for key, (tensor, tag) in self._tensors.items():
             if key not in _armed and (only is None or tag in only):
-                _armed[key] = tensor, functools.partial(self._on_trip, tensor, tag)
+                _armed[key] = _Armed(tensor, self, functools.partial(self._on_trip, tensor, tag))
                 tensor.__class__ = _armed_class(tensor.__class__)
             if only is None and self.is_outdated(tag):
                 _seal(tensor)
@@ -169,7 +226,10 @@ class Tripwire[T]:
 
     def _on_trip(self, tensor: torch.Tensor, tag: T) -> None:
         with self.turn():
-            if id(tensor) in _armed:  # otherwise its state has been loaded while this thread waited
+            armed = _armed.get(id(tensor))  # while this thread waited, its state may have been loaded
+            if armed and armed.wire is not self:  # or its call has ended, and has left that state on the nodes
+                armed.trip()
+            elif armed:
                 self._use(id(tensor), tag)
                 _disarm(tensor)
 

@@ -149,6 +149,18 @@ class Turns:
         self._accepts_signals = True
 
 
+@contextlib.contextmanager
+def undisturbed() -> Iterator[None]:
+    """Let threads and signal handlers wait for a block between two calls, in which no tripwire guards the tensors."""
+    turns = Turns(contextlib.nullcontext)
+    turns.watch_signals()
+    try:
+        with pausing_threads():
+            yield
+    finally:
+        turns.end()
+
+
 def _installed() -> list[Any]:
     """This runs for each batch, and signal.getsignal spends most of its time making an enum of its result."""
     return list(map(_signal.getsignal, _SIGNALS))

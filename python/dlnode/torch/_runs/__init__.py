@@ -13,6 +13,8 @@ These modules speak of *calls*, although a call whose batches need several epoch
     _finished       the finished calls, and which of their states are kept
     _replay         gives the results of finished calls, with a run whose nodes start only if they have to
     _lag            the tensors that lack their values meanwhile, since their state was not kept
+    _deferred       lets tensors lag in the same way without dir=, while a large state stays on the nodes
+    _lineage        the names of such values, which stand in for their digests
     _hashes         the digests of values, the hash of the model, and the check of a state
     _slots          the variables of a run, and how they are read from a state
 """

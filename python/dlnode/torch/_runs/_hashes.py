@@ -1,11 +1,11 @@
 """Hashes the values of variables, and verifies the states that the nodes hand over.
 
-Each call does both with the whole state, so they use xxHash, which is as fast as the memory. SHA-256 is at least ten
+A call may do both with the whole state, so they use xxHash, which is as fast as the memory. SHA-256 is at least ten
 times slower. It serves only for the hash of the model, which is computed when someone asks for it.
 """
 
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -50,14 +50,29 @@ def _has_its_checksum(path: Path) -> bool:
 class ModelHash:
     """The hash of the weights among some variables. It keeps their present values until they are hashed."""
 
-    def __init__(self, variables: Iterable[Variable], known: Mapping[Variable, str]) -> None:
-        """`known` has the SHA-256 of some of them."""
+    def __init__(
+        self,
+        variables: Iterable[Variable],
+        known: Mapping[Variable, str],
+        lagging: Container[Variable] = (),
+        load: Callable[[], None] | None = None,
+    ) -> None:
+        """`known` has the SHA-256 of some of them. Only the nodes have `lagging`, until `load` leads to `take`."""
         weights = [variable for variable in variables if variable.role in WEIGHT_ROLES]
+        self._lagging, self._load = [variable for variable in weights if variable in lagging], load
+        weights = [variable for variable in weights if variable not in lagging]
         self._parts = {variable: known[variable] for variable in weights if variable in known}
         self._values = {v: v.value for v in weights if v not in known and v.value is not None}
 
+    def take(self, read: Callable[[Variable], torch.Tensor]) -> None:
+        self._values |= {variable: read(variable) for variable in self._lagging}
+        self._lagging, self._load = [], None
+
     def parts(self) -> dict[Variable, str]:
         """Return the SHA-256 of each weight."""
+        if self._lagging and self._load:
+            self._load()
+        assert not self._lagging, "no later call has replaced them"
         self._parts |= _sha256_of(self._values)
         self._values = {}
         return self._parts

@@ -60,6 +60,7 @@ class Head:
     form: str  # a hash of that of the run
     room: int  # for the results of a batch
     seed: int | None
+    lineage: str = ""  # recognizes the call if it has begun with values that only the nodes had
 
     @staticmethod
     def read(directory: Path) -> Head:

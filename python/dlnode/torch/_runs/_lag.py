@@ -1,12 +1,13 @@
 """Watches the user's tensors between two calls, and gives them their values if they lag.
 
-A tensor *lags* after a finished call whose state was not kept. Only the digest of its value is known then, which is all
-that the next finished call needs. A tripwire notices any other use. In the first run of a script, the same tripwire
-shows which states the script needs.
+A tensor *lags* after a finished call whose state was not kept, and after a call that has left its state on the nodes.
+Only the digest or the name of its value is known then, which is all that the next call needs. A tripwire notices any
+other use. In the first run of a script with `dir=`, the same tripwire shows which states the script needs.
 """
 
 import collections
 import gc
+import math
 import sys
 import threading
 from collections.abc import Callable, Collection, Iterable
@@ -27,10 +28,13 @@ _MOST_STORED_BYTES = 1 << 20  # of the values that a finished call has beside it
 
 
 class Lag:
-    """`on_use` is called before anything needs the state after the latest call. It must end the lag by `fill`."""
+    """`on_use` is called before anything needs the state after the latest call. It must end the lag by `fill`.
 
-    def __init__(self, on_use: Callable[[str], None]) -> None:
-        self.on_use = on_use
+    With `watches_always`, it is also called if nothing lags.
+    """
+
+    def __init__(self, on_use: Callable[[str], None], watches_always: bool) -> None:
+        self.on_use, self.watches_always = on_use, watches_always
         self.wire = self._new_wire()
         self.variables: dict[Variable, Content] = {}  # those of the running call that lag
         self._tensors: dict[int, tuple[torch.Tensor, Content]] = {}  # the user's that lag, by their ids
@@ -43,20 +47,25 @@ class Lag:
         self._suspects: set[int] = set()  # the ids of the aliases that the last call has examined
         self._has_array = False  # whether one of them may belong to an array of NumPy
         self._is_in_call = False
-        self._lock = threading.RLock()
+        self.lock = threading.RLock()  # is held during a use
 
     def __bool__(self) -> bool:
         return bool(self.variables or self._tensors or self._views)
 
+    def has(self, tensor: torch.Tensor) -> bool:
+        return id(tensor) in self._tensors
+
     def _new_wire(self) -> Tripwire[None]:
-        return Tripwire(self._trip, lambda _: bool(self))
+        wire = Tripwire[None](self._trip, lambda _: bool(self))
+        wire.minds_attributes = self.watches_always
+        return wire
 
     def _trip(self, _: None) -> None:
         if self._watched:
             self.use("the script uses its model")
 
     def use(self, reason: str) -> None:
-        with self._lock:
+        with self.lock:
             self.on_use(reason)
             self._watched = {}
             if not self._is_in_call:  # otherwise the tripwire of the call shares tensors with this one
@@ -118,6 +127,12 @@ class Lag:
         size = sum(variable.value.nbytes for variable in replaced if variable.value is not None)
         return list(dict.fromkeys(counters + replaced)) if size <= _MOST_STORED_BYTES else counters
 
+    def can_lag(self, written: list[Variable], known: Collection[Variable]) -> bool:
+        """Report whether all of some variables can, apart from those whose values are known."""
+        self._find_sources()
+        unknown = (variable for variable in written if variable not in known)
+        return all(math.prod(variable.shape) > 1 and variable not in self._replaced for variable in unknown)
+
     def note_written(self, written: Iterable[Variable], lagging: dict[Variable, str] | None = None) -> None:
         """Note the end of an epoch. `lagging` has the digests of the variables that lack their new values."""
         for variable in written:
@@ -130,6 +145,8 @@ class Lag:
     def end_call(self, find_snapshot: Callable[[], Snapshot], guarded: Iterable[torch.Tensor]) -> None:
         """Watch the tensors that a call has written. `guarded` has their aliases."""
         self.wire.disarm()
+        if not (self or self.watches_always):
+            self._watched, self._written = {}, set()
         is_exposed = bool(self._written) and self._watch(find_snapshot(), guarded)
         self.variables, self._sources, self._views = {}, {}, {}
         self._written, self._replaced = set(), set()
@@ -166,8 +183,12 @@ class Lag:
 
     # Values
 
-    def fill(self, state: State, is_verified: bool) -> None:
-        """Give all that lags its value, as far as a state has it. Raise CorruptError if a value has another digest."""
+    def fill(self, state: State, is_verified: bool = True, has_names: bool = False) -> dict[str, str]:
+        """Give all that lags its value, as far as a state has it. Raise CorruptError if a value has another digest.
+
+        If the state has names in place of digests, return the digest for each.
+        """
+        digests = {}
         places, reader, holders = state.places(), state.reader(), dict[Content, list[Any]]()
         self._find_sources()  # also in the traces of later epochs
         for holder, content in [*self.variables.items(), *self._tensors.values()]:
@@ -176,6 +197,8 @@ class Lag:
             value = reader.read(places[content])
             if not is_verified and digest_of(value) != content.digest:
                 raise CorruptError(f"{state.path} is corrupt")
+            if has_names and content.digest:
+                digests[content.digest] = digest_of(value)
             for index, holder in enumerate(holders[content]):
                 if isinstance(holder, Variable):
                     holder.value = value.clone() if index else value
@@ -188,6 +211,7 @@ class Lag:
             assert variable.value is not None, "it has one from the start"
             with bypassing(view):
                 variable.value = view.detach().to("cpu", variable.value.dtype, copy=True)
+        return digests
 
 
 def _may_belong_to_array(aliases: list[torch.Tensor]) -> bool:

@@ -45,6 +45,14 @@ class Variable:
     def is_gradient(self) -> bool:
         return self.path.endswith(".grad")
 
+    @property
+    def is_outdated(self) -> bool:
+        """Whether only the nodes have its value. A single zero then stands in for all elements."""
+        return self.value is not None and self.value.numel() > 1 and not any(self.value.stride())
+
+    def outdated_value(self) -> torch.Tensor:
+        return torch.zeros((), dtype=getattr(torch, self.dtype), device="cpu").expand(self.shape)
+
     def entry(self, name: str, is_frozen: bool = False) -> Entry:
         role = FROZEN if is_frozen else self.role
         return entry_of(name, role, self.dtype, tuple(pick(self.shape, self.order)), self.path)
@@ -62,7 +70,7 @@ class Variable:
         """Return the value with the bytes that `bits_of` has given, or else zeros."""
         value = torch.zeros(self.shape, dtype=getattr(torch, self.dtype), device="cpu")
         if data:
-            bits_of(value).reshape(-1).view("uint8")[:] = np.frombuffer(data, "uint8")
+            value.view(-1).view(torch.uint8).copy_(torch.frombuffer(bytearray(data), dtype=torch.uint8))
         return value
 
     def tensor_in(self, snapshot: Snapshot) -> torch.Tensor | None:
@@ -354,3 +362,11 @@ class Step:
         tensors = list(map(batch.array, trace.tensors)) + [np.zeros(1, "uint8")] * (not trace.samples)
         keys = (np.array(batch.keys.get(value, key), "uint64") for value in trace.keys)
         return [*tensors, np.array([row, *numbers], "float64"), *keys]
+
+
+def idle_test(layout: Layout) -> bytes:
+    """Return a test step that does nothing, for a batch of one byte."""
+    b, state = Builder("an idle step"), [Value(entry.dtype, entry.shape) for entry in layout.entries]
+    results = b.full(1, "float64", [layout.room])
+    function = Function([*state, Value("uint8", (1,))], b.ops, [*state, results])
+    return _file.encode(layout.entries, [_file.FileStep("test", 1, ["results"], function, [])])

@@ -61,9 +61,12 @@ def widened(tensor: Tensor) -> Tensor:
 
 
 def bits_of(tensor: Tensor) -> Any:
-    """Return an array with the bytes of a tensor. It shares their memory, if that is contiguous."""
+    """Return an array with the bytes of a tensor. It shares their memory, if that is contiguous.
+
+    `Tensor.numpy` would mark the storage for good as one that an array of the user's may share.
+    """
     tensor = tensor.detach().contiguous()
-    return (tensor.view(torch.int16) if tensor.dtype in HALVES else tensor).numpy()
+    return np.from_dlpack(tensor.view(torch.int16) if tensor.dtype in HALVES else tensor)
 
 
 def tensor_like(example: Tensor, elements: Any) -> Tensor:

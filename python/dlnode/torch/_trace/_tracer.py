@@ -31,7 +31,7 @@ from dlnode.torch._rules._table import BATCH, NUMBER, RANDOM
 from dlnode.torch._trace import _kept
 from dlnode.torch._trace._attempts import Attempts, try_retrace
 from dlnode.torch._trace._batches import Batch
-from dlnode.torch._trace._conditions import Outcomes, contradicts
+from dlnode.torch._trace._conditions import FAILED_GUARD, Outcomes, contradicts
 from dlnode.torch._trace._experience import Experience
 from dlnode.torch._trace._formulas import Plain
 from dlnode.torch._trace._pooled_steps import POOLED_BATCHES
@@ -403,7 +403,14 @@ class Tracer:
     def _new_trace(self, batch: Batch) -> tuple[Recording, Trace]:
         """Call the step, and leave Python as it was before."""
         unknown, shown = self._unknown(self.counters), self._known_texts(batch)
+        dry_attempts = dict(self.experience.dry_attempts)
         recording, trace, origin = self.attempts.record(batch, self._wanted, unknown, self.snapshot, shown)
+        if _depends_on_outdated(trace):
+            recording.undo()
+            recording.close()
+            self.variables.load()
+            self.experience.dry_attempts = dry_attempts
+            recording, trace, origin = self.attempts.record(batch, self._wanted, unknown, self.snapshot, shown)
         try:
             self.origins[trace] = origin
             self._admit(recording, trace)
@@ -529,6 +536,12 @@ class Tracer:
         for form, earlier in itertools.dropwhile(lambda pair: pair[1].digest != trace.digest, alike):
             if earlier.digest != trace.digest:
                 self._cached[form].append((earlier, earlier.before))
+
+
+def _depends_on_outdated(trace: Trace) -> bool:
+    """The outcome that a trace expects of a condition decides where an epoch ends, and so affects the bits."""
+    has_conditions = any(FAILED_GUARD in message for message in trace.violations)
+    return has_conditions and any(variable.is_outdated for variable in trace.reads)
 
 
 def _fit(values: list[Value], numbers: list[Any]) -> bool:

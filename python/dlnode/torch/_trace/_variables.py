@@ -1,6 +1,7 @@
 """The tensors that the steps of a call read and write, each known by the path of its place."""
 
 import collections
+from collections.abc import Callable
 from typing import Any
 
 import torch
@@ -22,6 +23,8 @@ class Variables:
         self.unnamed: list[torch.Tensor] = []  # to which no path from the step leads, as in a library's cache
         self.is_pooled = False  # whether the call has machines=
         self.counters: set[Any] = set()  # the keys of the Python numbers that optimizers change in their steps
+        self.lags: Callable[[torch.Tensor], bool] = lambda _: False  # whether only the nodes have a tensor's value
+        self.load: Callable[[], None] = lambda: None  # ends that for all
         self._optimized: tuple[Snapshot | None, set[int]] = None, set()  # the ids of the optimizers' parameters there
         self._kernels: set[tuple[int, ...]] = set()  # the shapes of the weights of convolutions
 
@@ -39,10 +42,14 @@ class Variables:
     def at(self, path: str, tensor: torch.Tensor, snapshot: Snapshot, value: torch.Tensor | None = None) -> Variable:
         """Return the variable for what a place holds. `value` is that of a new one."""
         dtype, shape = stored_type_of(tensor), tuple(tensor.shape)
+        if value is not None and self.lags(tensor):
+            value = value.new_zeros(()).expand(shape)
         if (path, dtype, shape) not in self.all:
             role = "optimizer" if self._is_of_optimizer(path, snapshot) else "weight"
             self.all[path, dtype, shape] = Variable(path, role, dtype, shape, self.stored_order(tensor), value)
         variable = self.all[path, dtype, shape]
+        if value is not None and variable.is_outdated and not self.lags(tensor):  # no trace had it when it was loaded
+            variable.value = value
         if variable.role == "weight" and self._is_trained(tensor, snapshot):
             variable.role = "trainable"
         return variable
@@ -72,7 +79,7 @@ class Variables:
         """
         with _private.ignoring_subclasses(), torch.inference_mode():
             for variable in self.written:
-                if (tensor := variable.tensor_in(snapshot)) is None:
+                if (tensor := variable.tensor_in(snapshot)) is None or variable.is_outdated:
                     continue
                 if variable in counters:
                     tensor.data.fill_(counters[variable].item())
