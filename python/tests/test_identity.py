@@ -16,6 +16,7 @@ import numpy as np
 import pytest
 import tensorflow as tf
 from common import fit, flat, floats, hash_of, regression, stack
+from dlnode._data import _log
 from dlnode._fingerprint import Files, changeable_values, fingerprint, names_in
 from dlnode._run import _rates, _workspace
 from dlnode.keras._data._reader import Reader
@@ -74,7 +75,14 @@ def test_a_finished_fit_is_not_taken_for_another_first_batch(tmp_path: Path) -> 
     assert len({hash_of(fit(regression()[0], batches(), dir=tmp_path, **each)) for each in more}) == 3
 
 
-def test_other_settings_resume_a_run_only_if_they_give_its_batches(tmp_path: Path) -> None:
+def store_checksums_as_785c273(run: Path) -> None:
+    checksums, _ = _log.read_batches(run / "x.batches", "keras")
+    (run / "x.checksums").write_bytes(bytes.fromhex("".join(checksums)))
+    (run / "x.batches").unlink()
+
+
+@pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_other_settings_resume_a_run_only_if_they_give_its_batches(is_old: bool, tmp_path: Path) -> None:
     def batches(fold: int, fails: bool) -> Iterator[Any]:
         for index in range(30):
             if fails and index == 15:
@@ -87,6 +95,8 @@ def test_other_settings_resume_a_run_only_if_they_give_its_batches(tmp_path: Pat
     _, x, y = regression()
     with pytest.raises(KeyError):
         train(3, True, dir=tmp_path)
+    if is_old:
+        store_checksums_as_785c273(tmp_path / "fit-1")
     with pytest.raises(dlnode.keras.TranslationError, match="does not give the batches of that run"):
         train(4, True, dir=tmp_path)
     assert train(3, False, dir=tmp_path) == train(3, False)

@@ -5,6 +5,7 @@
     _feeder, _blocks          data that is read while the nodes train; its files
     _encoding                 the bytes of a batch in those files
     _further                  the programs that its batches of other shapes bring
+    _log                      a hash of each, by which a resumed run recognizes them
     _results                  what the nodes report for those batches
     _waits                    its waits for disk space and for a source
     _pace                     whether the nodes wait for it

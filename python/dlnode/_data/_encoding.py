@@ -106,6 +106,10 @@ def hash_of(parts: Iterable[Any]) -> bytes:
     return digest.digest()
 
 
+def short_hash(*parts: Any) -> str:
+    return hash_of(parts)[: HASH_BYTES // 2].hex()
+
+
 def encode(previous: bytes, batch: Tensors, flags: int, rate: float, program: bytes) -> tuple[bytes, list[Any]]:
     """Return the hash of a divided batch, and the pieces that a block has for it."""
     flags |= (Flags.HAS_PROGRAM if program else 0) | (Flags.IS_FOR_STEP if batch.is_for_step else 0)

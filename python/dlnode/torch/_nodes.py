@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from dlnode._data import _blocks
-from dlnode._data._encoding import Flags, Tensors, hash_of
+from dlnode._data._encoding import Flags, Tensors, hash_of, short_hash
 from dlnode._data._further import Programs
 from dlnode._data._results import Reported, take_reported
 from dlnode._graph._file import as_text
@@ -28,7 +28,7 @@ from dlnode._run._options import Options
 from dlnode._run._states import States
 from dlnode._run._workspace import Run
 from dlnode.torch._runs._hashes import FixedWeights, ModelHash, digest_of, is_intact
-from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json, short_hash
+from dlnode.torch._runs._identity import Fed, Mark, encode_numbers, hash_of_json
 from dlnode.torch._runs._journal import Journal
 from dlnode.torch._runs._lineage import name_of
 from dlnode.torch._runs._slots import Form, Reader, Slot, State

@@ -3,12 +3,14 @@
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import BinaryIO
 
+from dlnode._data import _log
 from dlnode._data._feeder import Feeder
 from dlnode._refusals import TranslationError
+from dlnode._run._workspace import replace_file
 
 _BYTES = 4  # of a checksum
+_ROOT = "keras"  # of the chain of a log
 
 _OTHER_DATA = (
     "{}: it begins as in {}, but does not give the batches of that run again. "
@@ -21,9 +23,9 @@ class Rereading:
 
     def __init__(self, feeder: Feeder, run: Path) -> None:
         given = {"x": feeder.training, "validation_data": feeder.validation}
-        self.sources = {name: _Checksums(run / f"{name}.checksums") for name, source in given.items() if source}
+        self.sources = {name: _Checksums(run, name) for name, source in given.items() if source}
         self.run, self.training = run, self.sources.get("x")
-        feeder.note_batch = lambda name, digest: self.sources[name].note(digest[:_BYTES])
+        feeder.note_batch = lambda name, digest: self.sources[name].note(digest[:_BYTES].hex())
 
     def expect(self, steps: int) -> None:
         """Set the number of training batches that the run has had. Any later ones may have been mended."""
@@ -63,25 +65,37 @@ class Rereading:
 class _Checksums:
     """Those of the batches of one source."""
 
-    def __init__(self, path: Path) -> None:
-        self.path = path
-        self.known = path.read_bytes() if path.exists() else b""
-        self.needed = len(self.known) // _BYTES  # the number of batches that must be the known ones
+    def __init__(self, run: Path, name: str) -> None:
+        self.path = run / f"{name}.batches"
+        _convert(run / f"{name}.checksums", self.path)
+        self.known, self.chain = _log.read_batches(self.path, _ROOT)
+        self.needed = len(self.known)  # the number of batches that must be the known ones
         self.count = 0  # of the batches that were read
         self.differs = False  # whether one of the needed batches was another
-        self.file: BinaryIO | None = None
+        self.latest: str | None = None  # the end of the log's chain, while batches are added to it
 
     @contextlib.contextmanager
     def recording(self) -> Iterator[None]:
-        """Within a block, store the checksums of the batches that follow the needed ones."""
-        with self.path.open("ab", buffering=0) as self.file:
-            self.file.truncate(min(len(self.known), self.needed * _BYTES))
-            yield
-        self.file = None
+        """Within a block, store the checksums of the batches that follow the needed ones, unless the log has a gap."""
+        self.latest = self.chain[self.needed] if self.needed < len(self.chain) else None
+        yield
+        self.latest = None
 
-    def note(self, checksum: bytes) -> None:
+    def note(self, checksum: str) -> None:
         if self.count < self.needed:
-            self.differs |= not self.known.startswith(checksum, self.count * _BYTES)
-        elif self.file:
-            self.file.write(checksum)
+            self.differs |= self.known[self.count : self.count + 1] != [checksum]
+        elif self.latest:
+            self.latest = _log.note_batch(self.path, self.latest, self.count, checksum)
         self.count += 1
+
+
+def _convert(old: Path, log: Path) -> None:
+    """Release 785c273 has stored the bytes of one checksum after another."""
+    if not old.exists():
+        return
+    data, latest, lines = old.read_bytes(), _ROOT, []
+    for number in range(len(data) // _BYTES):
+        text, latest = _log.line(latest, number, data[number * _BYTES : (number + 1) * _BYTES].hex())
+        lines.append(text)
+    replace_file(log, "".join(lines))
+    old.unlink()

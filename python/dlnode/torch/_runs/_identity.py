@@ -19,19 +19,14 @@ import numpy as np
 import torch
 
 import dlnode
-from dlnode._data._encoding import Tensors, hash_of
+from dlnode._data._encoding import Tensors, short_hash
 from dlnode._walk import STRUCTURES, Part, Walk, is_of_library, is_scalar
 from dlnode.torch import _private
 from dlnode.torch._updates import Update
 
-_HASH_BYTES = 16
 _MOST_PARTS, _MOST_BYTES = 200_000, 1 << 20  # of the settings, and of an array among them
 _OF_PYTORCH = torch.nn.Module, torch.optim.Optimizer, torch.optim.lr_scheduler.LRScheduler
 _WITH_SETTINGS = *STRUCTURES, *_OF_PYTORCH, argparse.Namespace, types.SimpleNamespace
-
-
-def short_hash(*parts: Any) -> str:
-    return hash_of(parts)[:_HASH_BYTES].hex()
 
 
 def hash_of_json(value: Any) -> str:

@@ -5,8 +5,7 @@
     call.results   a line with the values of each update that the nodes have reported
     call.packed    the packed results, whose `Extent` such a line also has
 
-The others are JSON. The checksum of a line also covers all batches before it. So a reader can skip any line that is
-corrupt, or that belongs to batches which a later process has replaced.
+The lines are those of `_data._log`. The checksum of a result covers all batches up to it.
 """
 
 import contextlib
@@ -14,21 +13,19 @@ import json
 import os
 import shutil
 import time
-from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any
 
+from dlnode._data import _log
 from dlnode._data._results import Reported
 from dlnode._json import Json
 from dlnode._run._workspace import replace_file
-from dlnode.torch._runs._identity import Fed, Identity, Mark, hash_of_json, short_hash
+from dlnode.torch._runs._identity import Fed, Identity, Mark, hash_of_json
 from dlnode.torch._runs._packed import PACKED, Extent, PackedResults
 
 HEAD, BATCHES, RESULTS = "call.json", "call.batches", "call.results"
 
 _SYNC_SECONDS = 2.0
-_APPENDING = os.O_WRONLY | os.O_APPEND | os.O_CREAT | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_BINARY", 0)
 
 
 class CorruptError(ValueError):
@@ -93,15 +90,12 @@ class Journal:
     @staticmethod
     def read(directory: Path, head: Head) -> Journal:
         journal = Journal(directory, head)
-        chain = journal.chain
-        for (index, fields), checksum in _lines(directory / BATCHES):
-            if index < len(chain) and checksum == _checksum(chain[index], index, fields):
-                journal.batches[index:], chain[index + 1 :] = [Mark(*fields)], [checksum]
-        for (end, content), checksum in _lines(directory / RESULTS):
-            if end < len(chain) and checksum == _checksum(chain[end], end, content):
-                values, extent = (content[0], Extent(*content[1])) if isinstance(content[0], list) else (content, None)
-                if not extent or PackedResults(directory).has(extent):
-                    journal.results[end], journal._data[end] = values, extent or b""
+        marks, journal.chain = _log.read_batches(directory / BATCHES, head.identity.key)
+        journal.batches = [Mark(*fields) for fields in marks]
+        for end, content, _ in _log.linked_lines(directory / RESULTS, journal.chain):
+            values, extent = (content[0], Extent(*content[1])) if isinstance(content[0], list) else (content, None)
+            if not extent or PackedResults(directory).has(extent):
+                journal.results[end], journal._data[end] = values, extent or b""
         return journal
 
     def clear(self) -> None:
@@ -122,9 +116,7 @@ class Journal:
 
     def note_batch(self, index: int, mark: Mark) -> None:
         if self.directory:
-            line, checksum = _line(self.chain[index], index, mark)
-            self.chain[index + 1 :] = [checksum]
-            self._append(BATCHES, line)
+            self.chain[index + 1 :] = [_log.note_batch(self.directory / BATCHES, self.chain[index], index, mark)]
 
     def require_batch(self, index: int, fed: Fed, code: str, same_data: bool) -> None:
         """Raise ValueError unless a batch may stand for the one that the interrupted call has had."""
@@ -146,9 +138,9 @@ class Journal:
                 if extent or not data:
                     self._data[end] = extent or b""
                     content = [values, extent] if extent else values
-                    lines.append(_line(self.chain[end], end, content)[0])
+                    lines.append(_log.line(self.chain[end], end, content)[0])
         if self.directory:
-            self._append(RESULTS, "".join(lines))
+            _log.append(self.directory / RESULTS, "".join(lines))
 
     def reported(self, end: int) -> Reported:
         data = self._data[end]
@@ -170,15 +162,6 @@ class Journal:
             end = following
         return end
 
-    def _append(self, name: str, lines: str) -> None:
-        assert self.directory, "it has files"
-        file, unwritten = os.open(f"{self.directory}{os.sep}{name}", _APPENDING, 0o666), lines.encode()
-        try:
-            while unwritten:
-                unwritten = unwritten[os.write(file, unwritten) :]
-        finally:
-            os.close(file)
-
     def sync(self, only_if_due: bool = False) -> None:
         """Let the lines outlast a power failure, as the checkpoints do."""
         if self.directory and self.is_resumable:
@@ -199,27 +182,6 @@ class Journal:
         self.is_resumable = False
         if self.directory and os.getpid() == self._owner:
             (self.directory / HEAD).unlink(missing_ok=True)
-
-
-def _checksum(before: str, number: int, content: Any) -> str:
-    return _line(before, number, content)[1]
-
-
-def _line(before: str, number: int, content: Any) -> tuple[str, str]:
-    """Return a line, and its checksum. That is the hash of the JSON of the three arguments."""
-    members = f"{number}, {json.dumps(content)}"
-    checksum = short_hash(f"[{json.dumps(before)}, {members}]".encode())
-    return f'\n[{members}, "{checksum}"]', checksum
-
-
-def _lines(path: Path) -> Iterator[tuple[tuple[int, Any], Any]]:
-    """Yield the number and the content of each line that has the right form, and its checksum."""
-    with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
-        for line in file:
-            with contextlib.suppress(ValueError, TypeError):
-                number, content, checksum = json.loads(line)
-                if isinstance(number, int) and number >= 0:
-                    yield (number, content), checksum
 
 
 def _sync_lines(directory: Path) -> None:

@@ -6,7 +6,7 @@ and derives the same names. So it recognizes an interrupted call that has begun 
 
 from collections.abc import Mapping
 
-from dlnode.torch._runs._identity import short_hash
+from dlnode._data._encoding import short_hash
 from dlnode.torch._trace._steps import Variable
 
 _PREFIX = "after "

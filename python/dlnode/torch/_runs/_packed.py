@@ -5,9 +5,9 @@ import shutil
 from pathlib import Path
 from typing import NamedTuple
 
+from dlnode._data._encoding import short_hash
 from dlnode._messages import say
 from dlnode._run._workspace import link_or_copy
-from dlnode.torch._runs._identity import short_hash
 
 PACKED = "call.packed"
 _SHARE_OF_DISK = 8  # the file takes at most the inverse of this of the free space
