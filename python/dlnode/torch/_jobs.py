@@ -410,7 +410,9 @@ class Jobs:
         if not _interrupted.take(self.workspace, old.run):
             return False
         arrays = demand.main.arrays(demand.example.batch, demand.example.numbers, 0, [0, 0, 0])
-        old.convert(identity, places, arrays[len(demand.main.trace.tensors) :])
+        steps = [*(step for update in demand.updates for step in update.steps), demand.main]
+        with_formulas = [any(phase.formulas for phase in step.trace.phases) for step in steps]
+        old.convert(identity, places, arrays[len(demand.main.trace.tensors) :], with_formulas)
         self.workspace.release(old.run)
         return True
 

@@ -41,13 +41,15 @@ class Script:
     source: Callable[[int, Iterable[Any]], Iterable[Any]] = lambda _, numbered: numbered
     most: int | None = None  # results, after which it leaves the loop
     evaluates: bool = False
+    uses_adam: bool = False
     uses_numpy: bool = False  # to read the model
     seen: list[Any] = field(default_factory=list)
 
     def play(self, cluster: Any) -> Any:
         seed()
         model, penalty = nn.Linear(6, 3), self.penalty
-        optimizer = torch.optim.SGD(model.parameters(), 0.1, momentum=0.9)
+        weights = model.parameters()
+        optimizer = torch.optim.Adam(weights, 0.1) if self.uses_adam else torch.optim.SGD(weights, 0.1, momentum=0.9)
         aliases, self.seen = [model.weight.detach().numpy() if self.uses_numpy else model.weight.detach()], []
 
         def step(numbered: Any) -> Any:
@@ -304,7 +306,8 @@ def as_of_785c273(directory: Path) -> Path:
     marks = (bytes.fromhex(mark.data + mark.settings) + bytes([mark.flags]) for mark in journal.batches)
     (run / "call.batches").write_bytes(b"".join(marks))
     (run / "call.results").write_text("".join(f"\n{json.dumps(item)}" for item in journal.results.items()))
-    (directory / "calls").rename(directory / "unknown to that release")
+    if (directory / "calls").exists():
+        (directory / "calls").rename(directory / "unknown to that release")
     return run
 
 
@@ -316,15 +319,24 @@ def test_a_call_that_is_not_the_pooled_one_of_785c273_follows_the_present_rules(
     assert run.exists()
 
 
-def test_a_call_of_release_785c273_resumes(tmp_path: Path, capsys: Any, monkeypatch: Any) -> None:
+@pytest.mark.parametrize("uses_adam", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_call_of_release_785c273_resumes(uses_adam: bool, tmp_path: Path, capsys: Any, monkeypatch: Any) -> None:
+    script, arrays = Script(uses_adam=uses_adam), Step.arrays
+
+    def old_arrays(step: Step, batch: Any, numbers: Any, row: int, key: Any) -> Any:
+        """That release fed other numbers where a step now has formulas, as Adam's first. No step here reads the row."""
+        return arrays(step, batch, numbers, row + any(phase.formulas for phase in step.trace.phases), key)
+
+    epoch = 0 if uses_adam else 1
     with monkeypatch.context() as patch:
+        patch.setattr(Step, "arrays", old_arrays)
         patch.setattr(Form, "is_old", True)  # so its batches have the hashes of that release
         patch.setattr(_jobs, "entries_of", old_entries_of)
         patch.setattr(_jobs, "save_variables", lambda path, entries, values: save(path, entries, [*values, 0.0]))
-        Script().interrupt(tmp_path, 1, 5)
+        script.interrupt(tmp_path, epoch, 5)
     run = as_of_785c273(tmp_path)
     capsys.readouterr()
-    Script().check(tmp_path)
+    script.check(tmp_path)
     assert capsys.readouterr().err.count("resuming the interrupted call") == 1
     assert not run.exists()
 

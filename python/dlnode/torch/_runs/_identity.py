@@ -115,6 +115,7 @@ class Mark(NamedTuple):
     tracer: str
     flags: int
     uses_blake3: bool = False  # for the parts from whose hashes `data` follows
+    has_other_numbers: bool = False  # its tracer gave `numbers` another meaning, so they serve only for `data`
 
 
 def encode_numbers(arrays: Sequence[Any]) -> list[tuple[str, str]]:
@@ -154,7 +155,8 @@ class Fed(NamedTuple):
         if own.step == had.step:
             is_same = self._hash(had, own.numbers) == had.data
         else:
-            is_same = self._has_numbers(had.numbers) and had.data in ("", self._hash(had, had.numbers))
+            has_numbers = had.has_other_numbers or self._has_numbers(had.numbers)
+            is_same = has_numbers and had.data in ("", self._hash(had, had.numbers))
         return None if is_same else Difference("other data", is_in_data=True)
 
     def _has_numbers(self, others: list[tuple[str, str]] | None) -> bool:

@@ -73,8 +73,14 @@ class OldJournal:
             and np.allclose(present, stored, later, _FIRST_TOLERANCE, equal_nan=True)
         )
 
-    def convert(self, identity: Identity, places: list[int | None], numbers: Sequence[Any]) -> Head:
-        """Write it in the present format. `numbers` has the arrays that the present tracer adds to a batch."""
+    def convert(
+        self, identity: Identity, places: list[int | None], numbers: Sequence[Any], with_formulas: Sequence[bool]
+    ) -> Head:
+        """Write it in the present format. `numbers` has the arrays that the present tracer adds to a batch.
+
+        That release had no formulas. It fed their operands, such as a learning rate, in place of their results.
+        `with_formulas` says which of the first batches have any now. Its last element stands for all later ones.
+        """
         fields, form = self.fields, self.form
         digests: list[str | None] = [None] * len(form.slots)
         where = fields["epoch"], fields["first_batch"], fields["first_step"]
@@ -86,9 +92,11 @@ class OldJournal:
         journal, marks = Journal(self.run.path, head), (self.run.path / BATCHES).read_bytes()
         for index in range(len(marks) // _MARK):
             mark, vectors = marks[index * _MARK :][:_MARK], kept.get(head.first_batch + index)
-            data = mark[:_PART].hex() if vectors or is_comparable else ""
+            has_formulas = with_formulas[min(index, len(with_formulas) - 1)]
+            data = mark[:_PART].hex() if vectors or is_comparable and not has_formulas else ""
             stored = encode_numbers(vectors) if vectors else None
-            journal.note_batch(index, Mark(data, form.part, stored, "", "", "", mark[-1]))
+            present = Mark(data, form.part, stored, "", "", "", mark[-1], has_other_numbers=has_formulas)
+            journal.note_batch(index, present)
         journal.note_reported({end: Reported(values) for end, values in self.results.items()})
         journal.make_resumable()  # the lines above follow the old ones, so an interruption before this loses nothing
         return head
