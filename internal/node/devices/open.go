@@ -13,9 +13,15 @@ import (
 	"github.com/dlnode/dlnode/internal/sys/card/remote"
 )
 
+// standIn replaces each card in a build for a benchmark: see stand_in.go. It is nil otherwise.
+var standIn func() device.Device
+
 // Open returns the device of a card, once that has computed the reference functions with the bits of the CPU. say
 // receives the progress of long compilations, on any goroutine, until the device is closed.
 func (c Card) Open(ctx context.Context, say func(text string)) (device.Device, error) {
+	if standIn != nil {
+		return standIn(), nil
+	}
 	opened, err := remote.Open(c.Number)
 	if err != nil {
 		const text = "%s cannot be opened: %w; check with nvidia-smi whether another program holds it"
