@@ -81,8 +81,8 @@ const (
 	EventRollback    EventKind = "recall"     // the nodes rolled back to an earlier step because a gradient was incorrect
 )
 
-// EventDevice says on which GPU a node trains or why on none, that its kernels are being compiled, or that one of the
-// machine's GPUs has failed.
+// EventDevice says on which GPU a node trains or why on none, that its kernels are being compiled, that the
+// all-reduce leaves it idle, or that one of the machine's GPUs has failed.
 const EventDevice EventKind = "device"
 
 // EventDropped takes the place of lines of "dlnode run --events" that were dropped, since nobody read them.

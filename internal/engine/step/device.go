@@ -27,6 +27,12 @@ func WithDevice(t *Task, d device.Device) (*Task, error) {
 	return &onDevice, nil
 }
 
+// IsOnDevice reports whether a task is a result of [WithDevice].
+func (t *Task) IsOnDevice() bool {
+	_, is := t.trainer.(*deviceTrainer)
+	return is
+}
+
 // DeviceBytes returns the memory of a device that trains a task alone. scratch is as in traced.Program.DeviceBytes.
 func DeviceBytes(t *Task, scratch func(*device.Graph) (int64, error)) (int64, error) {
 	if t.Program == nil {

@@ -40,7 +40,7 @@
 //	When is a joining node left out?          entrance.go; link.go measures its link
 //	What about a node of another run?         foreign.go, with package adoption
 //	When does a node restart?                 restarts.go
-//	Which nodes train, and how fast?          measure.go, with package speedup
+//	Which nodes train, and how fast?          measure.go, with package speedup; idle_device.go
 //	What does a node on standby do?           standby.go; standby_donor.go on the other side
 //	How is a corrupt state or gradient found? proof.go, with step.Judge
 //	What happens to a faulty node?            expel.go, which also has the rollback

@@ -77,6 +77,8 @@ type measured struct {
 	lockstep lockstepMemory
 
 	uncached map[string]reportedRoom // see uncachedBy
+
+	hasReportedIdleDevice bool
 }
 
 // undoneRest is a choice that was reverted because the members were slower without some nodes.
@@ -132,6 +134,7 @@ func (n *Node) measure(now time.Time, vd *step.Verdict) {
 		n.choose(now)
 	}
 	n.assess(g)
+	n.reportIdleDevice(now)
 }
 
 // assess ends the window and updates the reported speedup.

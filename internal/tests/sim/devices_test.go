@@ -82,6 +82,37 @@ func TestTheEndOfAnEpochShowsTheSameTensorsOnADevice(t *testing.T) {
 	}
 }
 
+func TestNodesSayOnceThatTheLinkBoundsTheirDevices(t *testing.T) {
+	t.Parallel()
+	pooled := testjobs.Traced{Fed: true, Pooled: 2, Epochs: 10}
+	quantized := pooled
+	quantized.More = "sync: {local_steps: 1, bits: 4}"
+	for _, c := range []struct {
+		job     testjobs.Traced
+		devices float64
+		compute time.Duration
+		remedy  string // empty if nothing is said
+	}{
+		{testjobs.Traced{Fed: true, Epochs: 10}, 1, time.Millisecond, "Write machines=2, which"},
+		{pooled, 1, time.Millisecond, "write a slower link="},
+		{quantized, 1, time.Millisecond, "update. Use larger batches"},
+		{pooled, 0, time.Millisecond, ""},
+		{pooled, 1, 15 * time.Second, ""},
+	} {
+		o := quietOptions(1, tensorWorkload(t, c.job), 2)
+		o.Devices, o.Compute = c.devices, c.compute
+		r := mustRun(t, o, func(c *Cluster) {
+			c.slowLink("node-1", slowRate/4)
+			c.begin(2)
+			c.await(time.Hour, "step 40", func() bool { return c.process("node-1").state().Step >= 40 })
+		})
+		said := count(r.Trace, "the GPUs wait for the all-reduce")
+		if said != min(1, len(c.remedy)) || count(r.Trace, c.remedy) < said {
+			t.Errorf("%+v: the log names the all-reduce %d times, or lacks the remedy", c, said)
+		}
+	}
+}
+
 // A flipped bit can give a vector a value that its variable's type lacks. The copy to the device then shows the flip.
 func TestAStateThatDiffersFromItsCopyOnADeviceIsNotSaved(t *testing.T) {
 	t.Parallel()
