@@ -65,8 +65,9 @@ def bits_of(tensor: Tensor) -> Any:
 
     `Tensor.numpy` would mark the storage for good as one that an array of the user's may share.
     """
-    tensor = tensor.detach().contiguous()
-    return np.from_dlpack(tensor.view(torch.int16) if tensor.dtype in HALVES else tensor)
+    tensor = tensor.detach().resolve_neg()
+    array = np.from_dlpack(tensor.view(torch.int16) if tensor.dtype in HALVES else tensor)
+    return np.asarray(array, order="C")  # NumPy transposes a kernel three times as fast as PyTorch
 
 
 def tensor_like(example: Tensor, elements: Any) -> Tensor:
