@@ -2,6 +2,7 @@
 
     KERAS_BACKEND=tensorflow time_to_score.py train DIRECTORY DATA TASK SEED [--epochs N] [--steps N] [--link L]
     KERAS_BACKEND=tensorflow time_to_score.py program DIRECTORY DATA TASK SEED
+    KERAS_BACKEND=tensorflow time_to_score.py forecast DIRECTORY DATA TASK SEED
     KERAS_BACKEND=tensorflow time_to_score.py report DIRECTORY
 
 `train` fits a task of score_tasks.py with and without `machines=8`, and stores the validation loss of each epoch in
@@ -12,7 +13,8 @@ The target is the best loss of the cluster. One machine stops as soon as it has 
 far as it still gets there. If it never does, the target is its own best loss.
 
 `program` is the plain fit of a task, for `go run . cluster-keras -json DIRECTORY/TASK/times.json`. `report` prints the
-batches to the target, and converts them to times if that file exists.
+batches to the target, and converts them to times if that file exists. `forecast` trains the first tenth of the
+cluster's fit, at whose end dlnode forecasts the speedup in updates.
 """
 
 import argparse
@@ -151,7 +153,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     commands = parser.add_subparsers(dest="command", required=True)
     commands.add_parser("report").add_argument("directory", type=Path)
-    for name in "train", "program":
+    for name in "train", "program", "forecast":
         command = commands.add_parser(name)
         command.add_argument("directory", type=Path)
         command.add_argument("data", type=Path)
@@ -170,9 +172,11 @@ def main() -> None:
     directory = arguments.directory.resolve() / arguments.task / f"seed-{arguments.seed}"
     if arguments.command == "train":
         train(task, arguments.data, directory, arguments.seed)
-    else:
-        program = build(task, arguments.data, directory, arguments.seed)
-        dlnode.keras.fit(program.model, **program.arguments)
+        return
+    program = build(task, arguments.data, directory, arguments.seed)
+    if arguments.command == "forecast":
+        program.arguments.update(epochs=task.epochs // 10, verbose=2, machines=MACHINES, link=task.link)
+    dlnode.keras.fit(program.model, **program.arguments)
 
 
 if __name__ == "__main__":

@@ -74,6 +74,7 @@ const (
 	EventFinished    EventKind = "finished"   // the run is finished, and the node stays up to serve the final state
 	EventStopped     EventKind = "stopped"    // "dlnode stop" has stopped the run; Step is that of this node's newest checkpoint
 	EventSkipped     EventKind = "skipped"    // an update was skipped because its gradient was not finite
+	EventNoise       EventKind = "noise"      // the gain of batch.pooled was forecast from the noise of the gradients
 	EventNonfinite   EventKind = "nonfinite"  // a result was NaN or infinite; the step is retried
 	EventSumMismatch EventKind = "sums"       // the all-reduce failed its integrity check; the step is retried
 	EventFault       EventKind = "fault"      // a node was found to compute incorrect results

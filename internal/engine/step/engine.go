@@ -41,6 +41,7 @@ type Contribution struct {
 
 	Compiling time.Duration // spent on preparing a device, which later steps need not do again
 
+	squares   *squareMeter // see NoiseWatch; may be nil
 	overflow  overflow
 	nextCosts costs
 	found     findings
@@ -78,7 +79,8 @@ type Engine struct {
 	retrier Retry   // may be nil
 	standIn Helpers // replaces the idle threads; nil except in a benchmark: see ShareWith
 
-	spotDigests   []uint64     // as in Contribution
+	squares       *squareMeter // as in Contribution
+	spotDigests   []uint64     // likewise
 	spotCheckTime atomic.Int64 // likewise
 	overflowMu    sync.Mutex
 	overflow      overflow
@@ -128,7 +130,7 @@ func newEngine(t *Task, threads int, a allotment) *Engine {
 	e := &Engine{task: t, threads: threads, note: a.note, grad: exact.NewSum(t.windows, t.maxUnits())}
 	e.passes = t.trainer.newPasses(a.workers)
 	if !a.noGradients {
-		e.rows = newRowSums(t)
+		e.rows, e.squares = newRowSums(t), newSquareMeter(t)
 	}
 	if !t.scheme.sumsInPlace() {
 		e.Sums()
@@ -300,6 +302,7 @@ func (e *Engine) begin(a *Attempt, share shard.Range, ready func(lo, hi int)) {
 	e.spotDigests = make([]uint64, len(a.SpotChecks))
 	e.spotCheckTime.Store(0)
 	e.overflow = overflow{}
+	e.squares.reset(share.Len())
 }
 
 // resetSum empties the gradient sum, in the smallest form that the attempt allows. It returns the memory of a larger form if the state is
@@ -359,7 +362,7 @@ func (e *Engine) collect(ctx context.Context, a *Attempt, parallel ParallelFor) 
 		Threads: e.concurrentWorkers(), Input: e.input(),
 		SpotDigests: e.spotDigests, SpotCheckTime: time.Duration(e.spotCheckTime.Load()), overflow: e.overflow, nextCosts: first.nextCosts(a, e.share),
 	}
-	c.DataWait = e.longestWait()
+	c.DataWait, c.squares = e.longestWait(), e.squares
 	if a.exchanged != nil {
 		c.exchanges = e.exchangeReport(a)
 	}

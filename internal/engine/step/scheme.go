@@ -26,7 +26,7 @@ type scheme struct {
 	quantization *quantization // nil if the sums are exact
 	stepping
 
-	sample []int // the elements of a pooled gradient that stand for all: see pooled_stability.go
+	sample []int // the elements of a pooled gradient that stand for all: see pooled_stability.go and pooled_noise.go
 }
 
 // newScheme returns the scheme of a job. gradients has the windows of the sum that may be quantized.

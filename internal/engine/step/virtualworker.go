@@ -95,7 +95,7 @@ func (w *worker) shareGradient(step uint64, share shard.Range, then microbatch, 
 		}
 		this := microbatch{kind: Update, step: step, index: mb, fed: w.attempt.fedBatchOf(mb)}
 		err := w.pass(this, next, params, false, func(lo int, g []float32) {
-			w.injectFault(lo, g)
+			w.receive(lo, g)
 			if part := sum[lo : lo+len(g)]; len(g) > 0 && &part[0] != &g[0] {
 				accumulate(w.parallel, part, g, mb == share.Lo)
 			}
@@ -131,7 +131,7 @@ func (w *worker) contributeGradient(unit, lo, hi int) {
 		w.gradReady(lo, w.grads[lo:hi])
 		return
 	}
-	w.injectFault(lo, w.grads[lo:hi])
+	w.receive(lo, w.grads[lo:hi])
 	w.contribute(unit, lo, hi, w.grads)
 }
 

@@ -93,7 +93,7 @@ func newWorker(e *Engine, index int, a allotment) *worker {
 		return w.ctx.Err() != nil
 	}
 	w.gradReady = func(lo int, g []float32) {
-		w.injectFault(lo, g)
+		w.receive(lo, g)
 		w.timed(&w.roundTime, func() { w.round(lo, g) })
 	}
 	w.sparseReady = func(table nn.Tensor, rows []int) {
@@ -269,6 +269,14 @@ func (w *worker) recordPass(began, loaded time.Duration) {
 	w.noteSpotCheck(w.attempt)
 	w.work.Add(1)
 	w.endPass(began, loaded)
+}
+
+// receive is the first to see a part of a microbatch's gradient, from element lo on.
+func (w *worker) receive(lo int, g []float32) {
+	w.injectFault(lo, g)
+	if m := w.engine.squares; m != nil && !w.checking {
+		m.add(lo, g)
+	}
 }
 
 // round converts g, the gradient from element lo on, to fixed point and adds it to the engine's sum while it is in the

@@ -442,6 +442,9 @@ func (n *Node) apply(now time.Time, vd *step.Verdict, reduced step.Reduced) {
 	g.audit = vd.Audit
 	n.keepEntry(a, g.view, vd, reduced)
 	n.epochGradient.Keep(n.task, a, vd.Skip, reduced.Mean.Dense, n.parallel)
+	if forecast := n.noise.Add(n.task, s, a, vd, n.share, reduced.Mean); forecast != nil && g.rank == 0 {
+		n.report(now, report.EventNoise, "", forecast.String(), 0)
+	}
 	g.committing = n.clock(func() { step.Commit(n.task, s, a, vd, reduced.Mean, n.parallel) })
 	n.donor.current = nil
 	n.views.Progress(s.Transition)

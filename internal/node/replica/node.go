@@ -43,6 +43,7 @@ type Node struct {
 
 	shards shard.Range // that it owns in the running or the last view; empty if the task has none
 
+	noise         step.NoiseWatch     // all members measure, since any may have rank 0 when the forecast is due
 	epochGradient *step.EpochGradient // for EpochEnded; nil if that is not used
 	offersEpochs  bool                // see epoch_offer.go
 	fed           report.FeedPace     // see feed.go

@@ -13,7 +13,7 @@ from dlnode._run import _checkpoints
 from dlnode._run._process import Placement, Training
 
 # The kinds of messages that matter for local nodes too.
-_NEWS = "device", "joined", "left", "resume", "standby", "waiting"
+_NEWS = "device", "joined", "left", "noise", "resume", "standby", "waiting"
 
 
 class Message(NamedTuple):

@@ -162,6 +162,23 @@ def test_the_limit_costs_no_pass_over_the_gradient(monkeypatch: pytest.MonkeyPat
     assert not [op for op in tests if len(set(op["args"])) == 1]
 
 
+@pytest.mark.long
+def test_two_nodes_forecast_the_gain_once(capfd: pytest.CaptureFixture[str]) -> None:
+    """The gradients have the mean 1 and the variance 2, so a batch has twice the squared norm of the mean of four."""
+    seed()
+    weight = nn.Parameter(torch.zeros(200))
+    optimizer = optim.SGD([weight], 0.1)
+
+    def step(x: Any) -> None:
+        optimizer.zero_grad()
+        (x @ weight).sum().backward()
+        optimizer.step()
+
+    with Cluster(nodes=2, machines=4, link="100Gbit") as cluster:
+        list(cluster.train(step, 1 + 2**0.5 * torch.randn(4 * 520, 1, 200)))
+    assert capfd.readouterr().err.count(f"4 batches to be worth about {4 * (2 / 4) ** 0.6:.1f} updates") == 1
+
+
 class Refused:
     def __init__(self) -> None:
         self.heads, self.layer = nn.ModuleList(nn.Linear(6, 3) for _ in range(2)), nn.GRU(6, 6)
