@@ -22,7 +22,7 @@ import pytest
 import torch
 from dlnode._run._child import executable
 from dlnode.torch import Cluster, _nodes
-from dlnode.torch._runs import _replay
+from dlnode.torch._runs import _deferred, _replay
 from loops import Trainer, batches
 from processes import open_process
 from torch import nn
@@ -159,3 +159,22 @@ def test_a_killed_script_repeats_nothing_and_leaves_nothing(hosts: Path, tmp_pat
     for pid in processes_on(hosts):
         with contextlib.suppress(ProcessLookupError), open(open_process(pid), "rb") as process:
             assert select.select([process], [], [], 30)[0], f"process {pid} stays on a host"
+
+
+@pytest.mark.long
+def test_a_state_that_stays_on_hosts_outlasts_the_loss_of_some(hosts: Path, monkeypatch: Any) -> None:
+    def killing(kind: str, *details: Any) -> None:
+        told.append([kind, *details])
+        if kind == "at" and details in ((3, BATCHES), (5, BATCHES)):  # before another call, and before a use
+            assert any(_deferred._all)
+            for pid in processes_on(hosts):
+                with contextlib.suppress(OSError):  # it has ended
+                    if f"HOME={hosts}/{HOSTS[details[0] // 5]}\0".encode() in Path(f"/proc/{pid}/environ").read_bytes():
+                        os.kill(pid, signal.SIGKILL)
+
+    wanted, told = list[Any](), list[Any]()
+    script(lambda *each: wanted.append(list(each)))
+    for name, value in ("_LEAST_BYTES", 0), ("_SECONDS_PER_BYTE", 1e6), ("_MOST_SECONDS", 1e6):
+        monkeypatch.setattr(_deferred, name, value)
+    script(killing, hosts=HOSTS)
+    assert told == wanted
