@@ -97,10 +97,19 @@ func copyWords(dst []uint32, to int, src []uint32, from int, b *block) {
 		for row := range b.rows {
 			kernel.Fill(dst[to+row*b.toRow:][:b.cols], src[from+row*b.fromRow])
 		}
+	case b.rows == 1:
+		copyStrided(dst[to:][:b.cols], src[from:], b.fromCol)
 	case b.fromRow == 1:
 		kernel.TransposeStrided(dst[to:], src[from:], b.cols, b.rows, b.toRow, b.fromCol)
 	default:
 		copyBlock(dst, to, src, from, b)
+	}
+}
+
+// copyStrided fills dst with the elements of src that lie a stride apart.
+func copyStrided(dst, src []uint32, stride int) {
+	for i := range dst {
+		dst[i] = src[i*stride]
 	}
 }
 
