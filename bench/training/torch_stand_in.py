@@ -39,7 +39,7 @@ def times_of_results(machines: int, weights: int, state_mb: int, batches: int) -
             rest.clamp_(min=0)
         return loss
 
-    with dlnode.torch.Cluster(device="cuda", machines=machines) as cluster:
+    with dlnode.torch.Cluster(device="cuda", machines=machines, microbatch=8 if machines == 1 else None) as cluster:
         return [time.monotonic() for _ in cluster.train(step, itertools.repeat(tokens, batches))]
 
 

@@ -10,9 +10,9 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/device/reference"
 )
 
-// bench/training/torch_stand_in.py builds the program with this file, and expects this time of a step.
+// bench/training/torch_stand_in.py builds the program with this file, and expects this time.
 func init() {
 	standIn = func() device.Device {
-		return &devicetest.Waiting{Device: new(reference.Device), Step: 20 * time.Millisecond}
+		return &devicetest.Waiting{Device: new(reference.Device), Microbatch: 20 * time.Millisecond}
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/dlnode/dlnode/internal/compute/rng"
 )
 
-// A Waiting device stands in for a fast card, in measurements of all that feeds one. A training step takes a fixed
-// time, and no processor. Copies are real.
+// A Waiting device stands in for a fast card, in measurements of all that feeds one. Each microbatch of a training step
+// takes a fixed time, and no processor. Copies are real.
 //
 // Its graphs have fixed results, and leave the state as it is. Another device has the memory, and computes each sum
 // and each checksum once.
 type Waiting struct {
 	device.Device
-	Step time.Duration
+	Microbatch time.Duration
 
 	busyUntil time.Time
 }
@@ -87,13 +87,14 @@ func (*fixedWork) Close() {}
 // NewSum implements device.Device.
 func (d *Waiting) NewSum(sum device.Sum) (device.Summer, error) {
 	summer, err := d.Device.NewSum(sum)
-	return &waitingSummer{Summer: summer, device: d}, err
+	return &waitingSummer{Summer: summer, device: d, terms: sum.Terms}, err
 }
 
-// A waitingSummer takes the time of the step, since a step has exactly one sum.
+// A waitingSummer takes the time of the step, since that has one sum, with a term for each microbatch.
 type waitingSummer struct {
 	device.Summer
 	device    *Waiting
+	terms     int
 	exponents []int16
 	report    *device.Report
 }
@@ -102,7 +103,7 @@ func (s *waitingSummer) Run(exponents []int16, noise []rng.Stream) *device.Repor
 	if s.report == nil || !slices.Equal(exponents, s.exponents) {
 		s.exponents, s.report = slices.Clone(exponents), s.Summer.Run(exponents, noise)
 	}
-	s.device.busyUntil = time.Now().Add(s.device.Step)
+	s.device.busyUntil = time.Now().Add(time.Duration(s.terms) * s.device.Microbatch)
 	return s.report
 }
 
