@@ -24,3 +24,14 @@ func TestSiblingsHavePredictablePorts(t *testing.T) {
 		}
 	}
 }
+
+// On standby, it would report no results, while its sibling would wait for the batches that follow them.
+func TestTheFirstNodeOfSeveralCardsStaysInTheView(t *testing.T) {
+	for count, want := range map[int]bool{1: true, 2: false} {
+		a := &agent{cfg: Config{cards: new(cards)}}
+		a.planForCards(count)
+		if a.mayStandBy() != want {
+			t.Errorf("with %d cards, it may go on standby: %v", count, !want)
+		}
+	}
+}

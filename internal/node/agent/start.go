@@ -172,7 +172,7 @@ func (a *agent) start(s *step.State) error {
 		Task: a.task, Self: a.self, MinNodes: a.cfg.MinNodes, Expect: expect, ExpectFor: expectFor,
 		StateWait: a.cfg.WaitForState, Earlier: a.cfg.Earlier.Memory, Returned: a.returns > 0,
 		Await: a.waitsForOthers(s), Each: a.pool.ParallelFor, Sums: a.engine.Sums(), Even: a.cfg.Even, Stay: a.cfg.Stay, Base: a.base.state(),
-		Standby: !a.cfg.NoStandby && !a.lacksCopies, Store: a.saver.store, Donor: a.donor,
+		Standby: a.mayStandBy(), Store: a.saver.store, Donor: a.donor,
 		EpochEnded: a.watchEpochs(), WithoutGradient: a.cfg.WithoutGradient,
 		OfferEpoch: a.epochOfferer(), Feed: a.openFeed(), CanResume: a.cfg.canResume, Interrupted: a.cfg.Interrupted,
 	}, s, a)
@@ -206,6 +206,9 @@ func (a *agent) start(s *step.State) error {
 	a.nameCard()
 	return nil
 }
+
+// mayStandBy reports false if the node has siblings. Only it reports their steps, for which a writer may wait.
+func (a *agent) mayStandBy() bool { return !a.cfg.NoStandby && !a.lacksCopies && a.localNodes == 1 }
 
 // isFounder reports whether this incarnation has no other nodes to look for.
 func (a *agent) isFounder() bool { return len(a.cfg.Gossip.Join) == 0 && a.cfg.Gossip.Discover == nil }
