@@ -1,7 +1,11 @@
 package swarm
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/format/floats"
@@ -85,4 +89,14 @@ func (c *copier) readMissing(read func(i int) ([]byte, error)) (err error) {
 		c.Progress(c.done, c.total)
 	}
 	return nil
+}
+
+// MeasureSpeed returns the bytes per second with which the first peer sends the largest piece, for a comparison with
+// an origin. The state must have a piece, and the peer all.
+func (s *State) MeasureSpeed(ctx context.Context, cfg Config) (float64, error) {
+	largest := slices.MaxFunc(s.pieces, func(a, b piece) int { return cmp.Compare(a.size(), b.size()) })
+	i := slices.IndexFunc(s.pieces, func(p piece) bool { return p.sum == largest.sum })
+	began := time.Now()
+	_, err := cfg.Get(ctx, cfg.Peers()[0], s.pieceName(), int64(i))
+	return float64(largest.size()) / time.Since(began).Seconds(), err
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/dlnode/dlnode/checkpoint"
 )
@@ -50,4 +52,23 @@ func TestOnlyWhatAnOriginLacksIsCopiedFromANode(t *testing.T) {
 			t.Errorf("%s: %d pieces were read and %d bytes sent, want %d and %d", c.name, reads, sent, c.reads, c.sent)
 		}
 	}
+}
+
+func TestTheSpeedOfAPeerIsMeasuredWithTheLargestPiece(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const latency = 2 * time.Second
+		whole, cfg := Of(start(1)), Config{Peers: func() []string { return []string{"whole"} }}
+		sent := 0
+		cfg.Get = func(_ context.Context, _, name string, i int64) ([]byte, error) {
+			time.Sleep(latency)
+			b, err := whole.Answer(name, i)
+			sent += len(b)
+			return b, err
+		}
+		speed, err := whole.MeasureSpeed(t.Context(), cfg)
+		if want := PieceBytes / latency.Seconds(); speed != want || sent != PieceBytes || err != nil {
+			t.Errorf("the speed is %g after %d bytes (%v), want %g after one piece", speed, sent, err, want)
+		}
+	})
 }
