@@ -37,7 +37,7 @@ def test_machines_says_what_it_changes(capsys):
     fit(model, floats(6400, 3), floats(6400), machines=8)
     said = capsys.readouterr().err
     assert "pools the gradients of 8 batches of 32 samples" in said
-    assert "2.83 times the program's" in said
+    assert "is at most 2.83 times the program's after its optimizer's warm-up of 50 updates. " in said
     assert flat([model.optimizer.iterations]) == 200
 
 

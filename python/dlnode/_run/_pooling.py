@@ -54,7 +54,10 @@ class Pooling:
         return 1 - beta**steps
 
     def describe(self, plan: Json, are_sgd: Iterable[bool]) -> str:
-        """Say what a plan changes in a program with some optimizers."""
+        """Say what a plan changes in a program with some optimizers.
+
+        The text must also hold for a stored run of numerics 14, whose factor stays even if the steps overshoot.
+        """
         size, sync = plan["batch"]["global"], plan.get("sync", {})
         steps, bits = sync.get("local_steps", 0), sync.get("bits", 4)
         if steps > 1:
@@ -64,13 +67,13 @@ class Pooling:
                 f"rounded to {bits} bits, averaged, and applied with a momentum that replaces Adam's beta_1"
             )
         factors = dict.fromkeys(
-            f"{self.rate_factor(is_sgd):.3g} times the program's "
-            f"once its optimizer has made {self.warmup(is_sgd)} updates"
+            f"at most {self.rate_factor(is_sgd):.3g} times the program's "
+            f"after its optimizer's warm-up of {self.warmup(is_sgd)} updates"
             for is_sgd in are_sgd
         )
         sentences = [
             f"with machines=, each update pools the gradients of {self.batches} batches of {size} samples",
-            f"The learning rate is {' or '.join(factors)}, or less if the steps overshoot",
+            f"The learning rate is {' or '.join(factors)}",
             "Schedules, weight decay, moving averages and, with Adam, the second moment keep their pace in samples",
         ]
         if steps:
