@@ -4,6 +4,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/dlnode/dlnode/allreduce/exact"
@@ -89,6 +90,20 @@ func TestALaterRunContinuesWithTheLimit(t *testing.T) {
 			if !slices.Equal(s.stability, want) || s.Inherited != 96 {
 				t.Errorf("%s: begins with %v after %d steps, want %v after 96", name, s.stability[:3], s.Inherited, want[:3])
 			}
+		}
+	}
+}
+
+func TestAForkWithAnotherOptimizerWarmsUpAgain(t *testing.T) {
+	t.Parallel()
+	plain := valley(t, 0.4, 2, Numerics, "")
+	adamJob := parseJob(t, strings.Replace(valleyJob, "sgd", "adam", 1), 0.4, 2, Numerics, "")
+	adam := must(NewTask(adamJob, plain.AllData, nil))(t)
+	fork := must(Fork(plain.Job, plain.AllData, nil, Snapshot(adam, finalState(t, adam))))(t)
+	for name, task := range map[string]*Task{"new": fork, "stored": must(fork.WithStart(fork.ForkStart()))(t)} {
+		s := task.Start()
+		if got, want := task.rateFactor(s), 1+3.0/8; got != want || !slices.Equal(s.stability, plain.newStability()) {
+			t.Errorf("%s: begins with the factor %v and the memory %v, want %v and zeros", name, got, s.stability[:3], want)
 		}
 	}
 }

@@ -64,6 +64,10 @@ func (t *Task) initStart(fill transfer) error {
 
 // copySlots copies the optimizer state of a checkpoint to a new state, and reports whether it suits the task.
 func (t *Task) copySlots(s *State, from *checkpoint.Snapshot) bool {
+	isSlot := func(x checkpoint.Tensor) bool { return task.IsSlotName(x.Name) && !isStability(x) }
+	if len(s.slots) == 0 && s.stability != nil && slices.ContainsFunc(from.State, isSlot) {
+		return false // plain SGD lacks no tensor, but the limit and the warm-up are those of another optimizer
+	}
 	wanted := t.slotTensors(s)
 	if !slices.ContainsFunc(from.State, isStability) {
 		wanted = slices.DeleteFunc(wanted, isStability)

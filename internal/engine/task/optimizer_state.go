@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/dlnode/dlnode/checkpoint"
 	"github.com/dlnode/dlnode/internal/interop/weights"
@@ -14,6 +15,9 @@ const slotPrefix = "optimizer/"
 
 // SlotName returns the name of a tensor's part of a vector of the optimizer state.
 func SlotName(slot, tensor string) string { return slotPrefix + slot + "/" + tensor }
+
+// IsSlotName reports whether a name is that of a part of the optimizer state.
+func IsSlotName(name string) bool { return strings.HasPrefix(name, slotPrefix) }
 
 // ReadOptimizerState fills tensors from a weights file, which must have each with the same name and shape,
 // unless it may lack one.
