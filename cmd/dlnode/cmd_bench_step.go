@@ -64,7 +64,8 @@ func (cmd *benchStepCommand) check(j *job.Job) error {
 		return usage("--nodes must not be empty")
 	}
 	for _, n := range cmd.nodes {
-		if err := (&launchCommand{nodes: n, threads: cmd.threads, minNodes: 1}).check(j); err != nil {
+		launch := &launchCommand{Main: cmd.Main, nodes: n, threads: cmd.threads, minNodes: 1}
+		if err := launch.check(j); err != nil {
 			return err
 		}
 	}

@@ -55,7 +55,7 @@ func (cmd *demoCommand) run(ctx context.Context, _ []string) error {
 	if err != nil {
 		return err
 	}
-	if err := (&launchCommand{nodes: cmd.nodes, threads: cmd.threads}).check(j); err != nil {
+	if err := (&launchCommand{Main: cmd.Main, nodes: cmd.nodes, threads: cmd.threads}).check(j); err != nil {
 		return err
 	}
 	dir, temporary, err := demoDir(cmd.dir)
