@@ -20,12 +20,10 @@ def _divide(x: Any, y: Any) -> Any:
     return x / y if x.dtype.kind == "f" else (x - np.fmod(x, y)) // y
 
 
-_IN_NUMPY = (
-    "abs sign floor ceil sqrt exp expm1 log log1p tanh sin cos tan maximum minimum power "
-    "equal not_equal less less_equal greater greater_equal"
-)
+_IN_NUMPY = "abs sign floor ceil sqrt maximum minimum equal not_equal less less_equal greater greater_equal"
+_APPROXIMATE = {"exp", "expm1", "log", "log1p", "tanh", "sin", "cos", "tan", "power"}  # NumPy rounds them otherwise
 _FUNCTIONS: dict[str, Callable[..., Any]] = {
-    **{name: getattr(np, name) for name in _IN_NUMPY.split()},
+    **{name: getattr(np, name) for name in (*_IN_NUMPY.split(), *_APPROXIMATE)},
     **dict.fromkeys(("convert", "reshape", "broadcast", "transpose", "reduce", POOL), _same),
     "add": operator.add,
     "subtract": operator.sub,
@@ -56,6 +54,11 @@ def derivable(ops: Iterable[Op], given: Collection[Value]) -> tuple[list[Op], se
 
 def needed_for(ops: list[Op], wanted: Iterable[Value]) -> list[Op]:
     return pruned(Function([], ops, list(wanted))).ops
+
+
+def are_exact(ops: list[Op], wanted: Iterable[Value]) -> bool:
+    """Report whether an Evaluator gives some values the same bits as the nodes do."""
+    return not any(op.code in _APPROXIMATE for op in needed_for(ops, wanted))
 
 
 class Evaluator:

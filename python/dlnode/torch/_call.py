@@ -31,7 +31,7 @@ from dlnode.torch._trace._conditions import FAILED_GUARD
 from dlnode.torch._trace._experience import Experience
 from dlnode.torch._trace._steps import Variable
 from dlnode.torch._trace._tracer import Position, Taken, Tracer
-from dlnode.torch._turns import pausing_threads
+from dlnode.torch._turns import undisturbed, uninterrupted
 from dlnode.torch._updates import Update, Updates
 
 _PLANNED = 16  # the batches whose steps are traced before the nodes get any
@@ -76,7 +76,7 @@ class Call:
         self.objects = Objects(is_training, self._recompute, self._set_free)
         cards = Cards() if jobs.options.device else None
         self.tracer = self.objects.tracer = Tracer(step, jobs.pooling, experience, self.objects.unguarded, cards)
-        self.tracer.variables.lags, self.tracer.variables.load = jobs.deferral.lags, jobs.deferral.give_up
+        self.tracer.variables.on_read, self.tracer.variables.load = jobs.deferral.note_read, jobs.deferral.give_up
         self.on_release: Callable[[], None] = lambda: None  # guards the tensors that lag, before any other code runs
         self.source = Source(batches, axis, self.tracer, self.objects.reading)
         self._lost = [path for path, tensor in self.tracer.snapshot.tensors.items() if isinstance(tensor, Lost)]
@@ -229,8 +229,10 @@ class Call:
         self.tracer.attempts.collect(self.tracer.snapshot)
         deferral, counters = self.jobs.deferral, self._last.position.counters
         is_final = nodes.may_keep_state and not self.updates.peek(1) and not self.updates.error
-        if is_final and deferral.allows(nodes, self._written, counters, self.tracer.snapshot):
-            ended = deferral.leave(nodes, self._written, counters)
+        known = counters if self.tracer.counts_exactly else {}
+        if is_final and deferral.allows(nodes, self._written, known, self.tracer.snapshot):
+            with uninterrupted():
+                ended = deferral.leave(nodes, self._written, known)
         else:
             ended = nodes.last_state(self._written)
         self.jobs.lineage.note(ended, nodes.names_of(self._written))
@@ -356,15 +358,18 @@ class Call:
         is_as_shown = objects.is_in_body and objects.last.moment is shown.moment  # a body keeps its own changes
         if not is_as_shown:
             self.tracer.show(shown.moment)
-        with pausing_threads() if self.jobs.deferral else contextlib.nullcontext():
-            if not (is_as_shown and objects.is_loaded):
-                objects.load({}, shown)
-            objects.release(shown, () if self._base.batches else self._lost)
-            self.is_done = True
-            if self.jobs.deferral:
-                self.on_release()
-        self.source.close()
-        objects.turns.end()
+        try:
+            with undisturbed() if self.jobs.deferral else contextlib.nullcontext():
+                if not (is_as_shown and objects.is_loaded):
+                    objects.load({}, shown)
+                objects.release(shown, () if self._base.batches else self._lost)
+                self.is_done = True
+                if self.jobs.deferral:
+                    self.on_release()
+        finally:
+            if self.is_done:
+                self.source.close()
+                objects.turns.end()
 
     def abandon(self, has_failed: bool = False) -> None:
         """Give the user's objects the state after the last result that the loop has got, and stop the nodes.

@@ -139,8 +139,10 @@ class Jobs:
                 self.lag.use("the cluster ends")
             has_failed = bool(error)
         finally:
-            self.lag.close()
-            self._end(keeps_call=has_failed and not isinstance(error, TranslationError))
+            try:
+                self.deferral.close()
+            finally:
+                self._end(keeps_call=has_failed and not isinstance(error, TranslationError))
             if self.shelf:
                 self.shelf.close(has_failed)
         if not has_failed:

@@ -33,7 +33,10 @@ _UNNOTICED = (
 class _Armed(NamedTuple):
     tensor: torch.Tensor
     wire: Any
-    trip: Callable[[], None]  # gets each use
+    tag: Any
+
+    def trip(self) -> None:
+        self.wire._on_trip(self.tensor, self.tag)
 
 
 _armed: dict[int, _Armed] = {}  # by id
@@ -148,6 +151,13 @@ def bypassing(tensor: torch.Tensor) -> Iterator[None]:
         yield
 
 
+def seal_outdated() -> None:
+    """Seal the tensors again that are still outdated after `bypassing`."""
+    for tensor, wire, tag in list(_armed.values()):
+        if wire.is_outdated(tag):
+            _seal(tensor)
+
+
 def is_guardable(tensor: torch.Tensor) -> bool:
     """Report whether only this tensor has its memory: no view, no array of NumPy and no other process."""
     with _private.ignoring_subclasses():
@@ -216,7 +226,7 @@ class Tripwire[T]:
             return
         for key, (tensor, tag) in self._tensors.items():
             if key not in _armed and (only is None or tag in only):
-                _armed[key] = _Armed(tensor, self, functools.partial(self._on_trip, tensor, tag))
+                _armed[key] = _Armed(tensor, self, tag)
                 tensor.__class__ = _armed_class(tensor.__class__)
             if only is None and self.is_outdated(tag):
                 _seal(tensor)

@@ -150,15 +150,46 @@ class Turns:
 
 
 @contextlib.contextmanager
-def undisturbed() -> Iterator[None]:
-    """Let threads and signal handlers wait for a block between two calls, in which no tripwire guards the tensors."""
+def _holding_ctrl_c() -> Iterator[None]:
+    """A second one is not held."""
+    is_main = threading.current_thread() is threading.main_thread()
+    if not is_main or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
+        yield
+        return
+    is_pending = False
+
+    def hold(*_: Any) -> None:
+        nonlocal is_pending
+        is_pending = True
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+
+    signal.signal(signal.SIGINT, hold)
+    try:
+        yield
+    finally:
+        if signal.getsignal(signal.SIGINT) is hold:
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+        if is_pending:
+            raise KeyboardInterrupt
+
+
+@contextlib.contextmanager
+def uninterrupted() -> Iterator[None]:
+    """Let signal handlers and Ctrl-C wait for a block that must not stay half done."""
     turns = Turns(contextlib.nullcontext)
     turns.watch_signals()
     try:
-        with pausing_threads():
+        with _holding_ctrl_c():
             yield
     finally:
         turns.end()
+
+
+@contextlib.contextmanager
+def undisturbed() -> Iterator[None]:
+    """Let threads wait too, for a block in which no tripwire guards the tensors."""
+    with uninterrupted(), pausing_threads():
+        yield
 
 
 def _installed() -> list[Any]:

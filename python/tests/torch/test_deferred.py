@@ -3,6 +3,7 @@
 import contextlib
 import copy
 import io
+import os
 import pickle
 import signal
 import threading
@@ -14,7 +15,7 @@ import pytest
 import torch
 from dlnode._data import _blocks
 from dlnode.torch import Cluster, TranslationError, _cluster, _nodes, _objects
-from dlnode.torch._runs import _deferred
+from dlnode.torch._runs import _deferred, _lag
 from loops import Trainer, assert_same, batches, compare, seed, trainer
 from torch import nn
 
@@ -159,6 +160,42 @@ def with_part(cluster: Any, own: Trainer) -> Any:
     return seen
 
 
+def in_body_after_an_unneeded_read(cluster: Any, own: Trainer) -> Any:
+    def step(batch: Any) -> Any:
+        own.model[3](hidden := own.model[0](batch[0]))
+        return hidden.sum()
+
+    return [own.model[3].weight.sum() for _ in cluster.evaluate(step, batches(40))][0]
+
+
+def in_assertion(cluster: Any, own: Trainer) -> Any:
+    """It holds only for the true values."""
+
+    def total(_: Any) -> Any:
+        return own.model[3].weight.data.abs().sum()
+
+    def step(batch: Any) -> Any:
+        assert (total(batch) - trained).abs() < 1e-4
+        return batch[0].sum()
+
+    (trained,) = map(float, cluster.evaluate(total, batches(1)))
+    return list(cluster.evaluate(step, batches(1)))
+
+
+def with_approximate_counters(cluster: Any, own: Trainer) -> Any:
+    """Python follows these scalars too, but rounds otherwise than the nodes."""
+
+    def step(batch: Any) -> Any:
+        for counter in counters:
+            counter.copy_(3 * counter.exp().sin())
+        return own.step(batch)
+
+    counters = [torch.tensor(0.1 * number) for number in range(4)]
+    for _ in range(3):
+        list(cluster.train(step, batches(10)))
+    return counters
+
+
 def in_other_cluster(_: Any, own: Trainer) -> Any:
     with Cluster() as other:
         return list(other.train(own.step, batches(2)))
@@ -200,6 +237,7 @@ USES: dict[str, Use] = {
     **{use.__name__: use for use in (saved, in_thread, in_worker, in_body, in_body_of_evaluation, after_break)},
     **{use.__name__: use for use in (changed, with_part, in_other_cluster, scripted, compiled)},
     **{use.__name__: use for use in (with_gradients, with_other_shapes, after_death, after_death_and_a_call)},
+    **{use.__name__: use for use in (in_body_after_an_unneeded_read, in_assertion, with_approximate_counters)},
 }
 
 
@@ -269,6 +307,51 @@ def test_a_signal_at_the_end_or_the_start_of_a_call_gets_the_state(owner: Any, n
             assert_same(seen, [own.state], tolerance=0)
     finally:
         signal.signal(signal.SIGUSR1, earlier)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("owner", "name"),
+    [(_nodes.Nodes, "hash_of_model"), (_lag.Lag, "_watch"), (_lag, "_assign"), (_nodes.Nodes, "wait")],
+)
+def test_ctrl_c_while_a_state_is_left_or_loaded_loses_nothing(owner: Any, name: str, monkeypatch: Any) -> None:
+    def interrupted(cluster: Any, own: Trainer) -> Any:
+        def interrupting(*args: Any) -> Any:
+            patches.undo()
+            signal.raise_signal(signal.SIGINT)
+            return getattr(owner, name)(*args)
+
+        is_deferring = cluster._session.jobs.deferral.is_enabled
+        with monkeypatch.context() as patches, contextlib.suppress(KeyboardInterrupt):
+            if is_deferring and name in ("hash_of_model", "_watch"):
+                patches.setattr(owner, name, interrupting)
+            list(cluster.train(own.step, batches(2)))
+            if is_deferring:
+                patches.setattr(owner, name, interrupting)
+                cluster.close()
+                pytest.fail("nothing has raised KeyboardInterrupt")
+        assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+        state = own.state
+        assert not (cluster._session and cluster._session.jobs.lag)
+        return state
+
+    assert_unnoticeable(interrupted, monkeypatch)
+
+
+@pytest.mark.long
+def test_a_load_during_a_call_leaves_its_tensors_sealed() -> None:
+    seed()
+    own = trainer()
+    with Cluster() as cluster:
+        leave_state(cluster, own)
+        results = cluster.train(own.step, batches(3))
+        next(results)
+        if not (child := os.fork()):
+            os._exit(0)
+        os.waitpid(child, 0)
+        assert not cluster._session.jobs.deferral
+        with pytest.raises(RuntimeError, match="cannot notice this use"):
+            torch.tensor(own.model[3].weight)
 
 
 def test_an_error_leaves_the_model_with_its_state() -> None:

@@ -10,7 +10,7 @@ import sys
 import tempfile
 import time
 import weakref
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +28,8 @@ from dlnode.torch._runs._lag import Lag
 from dlnode.torch._runs._slots import State
 from dlnode.torch._trace._reach import Snapshot
 from dlnode.torch._trace._steps import Variable
-from dlnode.torch._tripwire import is_guardable, report_all_reads
+from dlnode.torch._tripwire import is_guardable, report_all_reads, seal_outdated
+from dlnode.torch._turns import uninterrupted
 
 _LEAST_BYTES = 16 << 20  # a smaller state travels in less time than a trace takes
 _SECONDS_PER_BYTE = 100 * 5e-9  # for which a state may stay: a hundred times as long as it takes to hand it over
@@ -42,6 +43,7 @@ class _Left:
         self.nodes, self.model_hash, self.scratch = nodes, model_hash, scratch
         self.step, self.digests, self.places = nodes.writer.position.steps, list(nodes.digests), nodes.layout.places
         self._copy: Path | None = None  # of all that it follows from
+        self._remove_own: Callable[[], Any] = lambda: None
 
     def before_base(self, step: int) -> None:
         """A later call may fail, and has to return to this state, after the run has dropped its batches."""
@@ -59,10 +61,20 @@ class _Left:
             self._copy = copy
         return self._copy
 
+    def _copied_for_use(self) -> Path:
+        if not self._copy:
+            self.nodes.states.keep_checkpoint(self.step)
+        return self._copied()
+
+    def outlast_run(self) -> None:
+        """Move all that it follows from to a directory of its own, which stays as long as a tensor lags."""
+        copy, own = self._copied_for_use(), Workspace(None)
+        self._remove_own = weakref.finalize(self, own.__exit__, None, None, None)
+        self._copy = Path(shutil.move(copy, own.scratch))
+
     def recomputed(self) -> Path:
         """Return a checkpoint, which `discard` deletes."""
-        self.nodes.states.keep_checkpoint(self.step)
-        states = States(copy := self._copied(), History(copy), self.nodes.placement)
+        states = States(copy := self._copied_for_use(), History(copy), self.nodes.placement)
         states.find_base()
         try:
             return states.after(self.step)
@@ -73,6 +85,7 @@ class _Left:
         self.nodes.states.before_base = None
         if self._copy:
             shutil.rmtree(self._copy)
+        self._remove_own()
 
 
 class Deferral:
@@ -89,8 +102,9 @@ class Deferral:
     def __bool__(self) -> bool:
         return self._left is not None
 
-    def lags(self, tensor: torch.Tensor) -> bool:
-        return bool(self) and self.lag.has(tensor)
+    def note_read(self, variable: Variable, tensor: torch.Tensor) -> None:
+        if self:
+            self.lag.note_read(variable, tensor)
 
     def considers(self, nodes: Nodes, written: Collection[Variable]) -> bool:
         """Report whether an epoch that begins may leave its state. The script probably uses that of a single call."""
@@ -129,10 +143,11 @@ class Deferral:
             with self.lag.wire.turn():
                 self.lag.use("the script needs its state")
 
-    def give_up(self) -> None:
-        """Load the state, and leave no further one, since the script would need these too."""
-        self.is_enabled = False
+    def give_up(self) -> bool:
+        """Load the state, and report whether there was one. Leave no further one, which the script would need too."""
+        self.is_enabled, has_state = False, bool(self)
         self.load_if_any()
+        return has_state
 
     def load(self) -> None:
         """Only the Lag may call it, which then ends its watch."""
@@ -158,15 +173,17 @@ class Deferral:
         return self._left is not left
 
     def _take(self, left: _Left, state: Path) -> None:
-        if self._left is left:  # a signal handler may have loaded it meanwhile
-            reader = State(state, left.nodes.form.slots, left.digests).reader()
-            left.model_hash.take(lambda variable: reader.read(left.places[variable]))
-            self._fill(state, left.digests)
+        with uninterrupted():
+            if self._left is left:  # a signal handler may have loaded it meanwhile
+                reader = State(state, left.nodes.form.slots, left.digests).reader()
+                left.model_hash.take(lambda variable: reader.read(left.places[variable]))
+                self._fill(state, left.digests)
 
     def _fill(self, state: Path, digests: list[str | None]) -> None:
         assert self._left, "something lags"
         self._resolved |= self.lag.fill(State(state, self._left.nodes.form.slots, digests), has_names=True)
         assert not self.lag, "the run has all values that lag"
+        seal_outdated()  # a running call may have passed these values
         self._discard()
 
     def _discard(self) -> None:
@@ -190,6 +207,13 @@ class Deferral:
     def end_call(self) -> None:
         if self:
             report_all_reads(True)
+
+    def close(self) -> None:
+        """If Ctrl-C or an error has kept the end of the cluster from loading the state, its first use still can."""
+        if self._left:
+            self._left.outlast_run()
+        else:
+            self.lag.close()
 
 
 def _bytes_of(variables: Collection[Variable]) -> int:

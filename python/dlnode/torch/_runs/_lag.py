@@ -52,8 +52,10 @@ class Lag:
     def __bool__(self) -> bool:
         return bool(self.variables or self._tensors or self._views)
 
-    def has(self, tensor: torch.Tensor) -> bool:
-        return id(tensor) in self._tensors
+    def note_read(self, variable: Variable, tensor: torch.Tensor) -> None:
+        """Let a new variable lag with its tensor, even if no trace turns out to need it."""
+        if id(tensor) in self._tensors:
+            variable.value, self.variables[variable] = variable.outdated_value(), self._tensors[id(tensor)][1]
 
     def _new_wire(self) -> Tripwire[None]:
         wire = Tripwire[None](self._trip, lambda _: bool(self))

@@ -105,6 +105,7 @@ class Tracer:
 
         self.is_current = False  # whether the source is known to have changed only lifted numbers for the next batch
         self.counters: dict[Variable, Any] = {}  # the scalar variables whose values Python knows
+        self.counts_exactly = True  # whether these have the same bits as on the nodes
         self.outcomes: dict[str, bool] = {}  # the usual one of each condition that the nodes test
 
         self.origins = weakref.WeakKeyDictionary[Trace, Origin]()
@@ -402,15 +403,7 @@ class Tracer:
 
     def _new_trace(self, batch: Batch) -> tuple[Recording, Trace]:
         """Call the step, and leave Python as it was before."""
-        unknown, shown = self._unknown(self.counters), self._known_texts(batch)
-        dry_attempts = dict(self.experience.dry_attempts)
-        recording, trace, origin = self.attempts.record(batch, self._wanted, unknown, self.snapshot, shown)
-        if _depends_on_outdated(trace):
-            recording.undo()
-            recording.close()
-            self.variables.load()
-            self.experience.dry_attempts = dry_attempts
-            recording, trace, origin = self.attempts.record(batch, self._wanted, unknown, self.snapshot, shown)
+        recording, trace, origin = self._record_truly(batch)
         try:
             self.origins[trace] = origin
             self._admit(recording, trace)
@@ -426,6 +419,24 @@ class Tracer:
         recording.undo_in_python()
         recording.close()
         return recording, trace
+
+    def _record_truly(self, batch: Batch) -> tuple[Recording, Trace, Origin]:
+        """If outdated values may have led to an error or have chosen a branch, load the true ones and record again."""
+        arguments = batch, self._wanted, self._unknown(self.counters), self.snapshot, self._known_texts(batch)
+        dry_attempts = dict(self.experience.dry_attempts)
+        try:
+            recording, trace, origin = self.attempts.record(*arguments)
+        except Exception:
+            if not self.variables.load():
+                raise
+        else:
+            if not _depends_on_outdated(trace):
+                return recording, trace, origin
+            recording.undo()
+            recording.close()
+            self.variables.load()
+        self.experience.dry_attempts = dry_attempts
+        return self.attempts.record(*arguments)
 
     def _unknown(self, counters: Collection[Variable]) -> frozenset[Variable]:
         return frozenset(self.variables.written.difference(counters))
@@ -459,6 +470,7 @@ class Tracer:
         for variable, start in recording.starts.items():
             if start.numel() == 1 and variable not in self.variables.written:
                 self.counters[variable] = variable.stored(start).flat[0]
+        self.counts_exactly &= _scalars.are_exact(trace.scalar_ops, (value for _, value in trace.scalar_writes))
         self.names |= recording.observer.names
         self.read |= trace.reads.keys()
         self.overwritten |= trace.overwritten

@@ -23,8 +23,8 @@ class Variables:
         self.unnamed: list[torch.Tensor] = []  # to which no path from the step leads, as in a library's cache
         self.is_pooled = False  # whether the call has machines=
         self.counters: set[Any] = set()  # the keys of the Python numbers that optimizers change in their steps
-        self.lags: Callable[[torch.Tensor], bool] = lambda _: False  # whether only the nodes have a tensor's value
-        self.load: Callable[[], None] = lambda: None  # ends that for all
+        self.on_read: Callable[[Variable, torch.Tensor], None] = lambda *_: None  # gets a new one, and its tensor
+        self.load: Callable[[], bool] = lambda: False  # gives outdated tensors their values, if there are any
         self._optimized: tuple[Snapshot | None, set[int]] = None, set()  # the ids of the optimizers' parameters there
         self._kernels: set[tuple[int, ...]] = set()  # the shapes of the weights of convolutions
 
@@ -42,14 +42,12 @@ class Variables:
     def at(self, path: str, tensor: torch.Tensor, snapshot: Snapshot, value: torch.Tensor | None = None) -> Variable:
         """Return the variable for what a place holds. `value` is that of a new one."""
         dtype, shape = stored_type_of(tensor), tuple(tensor.shape)
-        if value is not None and self.lags(tensor):
-            value = value.new_zeros(()).expand(shape)
         if (path, dtype, shape) not in self.all:
             role = "optimizer" if self._is_of_optimizer(path, snapshot) else "weight"
             self.all[path, dtype, shape] = Variable(path, role, dtype, shape, self.stored_order(tensor), value)
+            if value is not None:
+                self.on_read(self.all[path, dtype, shape], snapshot.tensors.get(path, tensor))
         variable = self.all[path, dtype, shape]
-        if value is not None and variable.is_outdated and not self.lags(tensor):  # no trace had it when it was loaded
-            variable.value = value
         if variable.role == "weight" and self._is_trained(tensor, snapshot):
             variable.role = "trainable"
         return variable
