@@ -77,13 +77,13 @@ func printHistory(m *Main, dirs []string, f tableFlags) error {
 			return err
 		}
 	}
-	runs, histories, err := m.readRuns(dirs)
+	runs, ended, err := m.readRuns(dirs)
 	if err != nil {
 		return fmt.Errorf("history: %w", err)
 	}
 	var epochs []runEpoch
-	for i, h := range histories {
-		for _, e := range h.Epochs() {
+	for i := range runs {
+		for _, e := range ended[i] {
 			epochs = append(epochs, runEpoch{e, runs[i]})
 		}
 	}
@@ -100,7 +100,7 @@ func printHistory(m *Main, dirs []string, f tableFlags) error {
 		m.notef("the val_ scores of each period are from before it was learned (progressive validation)")
 		return periodTable(runs[0]).WriteText(m.stdout)
 	}
-	return summaryTable(runs, histories, valueNames(runs)).WriteText(m.stdout)
+	return summaryTable(runs, ended, valueNames(runs)).WriteText(m.stdout)
 }
 
 // runEpoch is an epoch of one of several runs.
@@ -156,7 +156,8 @@ func epochTable(epochs []runEpoch, names, base []string) *ui.Table {
 		timed := !e.Time.IsZero()
 		t.Rows = append(t.Rows, slices.Concat([]any{
 			e.run.Name, e.Number, e.Step, cellIf(timed, e.Time.UTC().Format(time.RFC3339)), cellIf(timed, toMillis(e.At)),
-			cellIf(e.Seconds > 0, toMillis(e.Seconds)), e.Samples, cellIf(e.World > 0, e.World), float64(e.LR),
+			cellIf(e.Seconds > 0, toMillis(e.Seconds)), cellIf(e.Samples > 0, e.Samples),
+			cellIf(e.World > 0, e.World), float64(e.LR),
 		}, valuesOf(e.Values, names), valuesOf(e.run.Base, base), period))
 	}
 	return t
@@ -174,7 +175,7 @@ func cellIf(known bool, value any) any {
 func toMillis(seconds float64) float64 { return math.Round(seconds*1000) / 1000 }
 
 // summaryTable returns the main fields of each epoch, after those of the base, for text output.
-func summaryTable(runs []*observe.Run, histories []*observe.History, names []string) *ui.Table {
+func summaryTable(runs []*observe.Run, ended [][]observe.Ended, names []string) *ui.Table {
 	first := 1 // column; the name of a single run is left out
 	if len(runs) > 1 {
 		first = 0
@@ -191,7 +192,7 @@ func summaryTable(runs []*observe.Run, histories []*observe.History, names []str
 		if r.Base != nil {
 			t.Rows = append(t.Rows, append([]any{r.Name, "base", 0, nil, nil, nil}, valuesOf(r.Base, names)...)[first:])
 		}
-		for j, e := range histories[i].Epochs() {
+		for j, e := range ended[i] {
 			e.Epoch = r.Epochs[j] // as it is shown
 			at := cellIf(!e.Time.IsZero(), ui.Span(time.Duration(e.At*float64(time.Second))))
 			t.Rows = append(t.Rows, append([]any{r.Name, e.Number, e.Step, at, cellIf(e.World > 0, e.World), float64(e.LR)}, valuesOf(e.Values, names)...)[first:])

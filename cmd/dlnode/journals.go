@@ -5,16 +5,19 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/dlnode/dlnode/internal/format/advice"
 	"github.com/dlnode/dlnode/internal/format/legend"
 	"github.com/dlnode/dlnode/internal/launch/dispatch"
+	"github.com/dlnode/dlnode/internal/launch/logbook"
 	"github.com/dlnode/dlnode/internal/launch/runlog"
 	"github.com/dlnode/dlnode/internal/launch/ui"
 	"github.com/dlnode/dlnode/internal/node/journal"
 	"github.com/dlnode/dlnode/internal/rundir"
+	"github.com/dlnode/dlnode/internal/sys/files"
 	"github.com/dlnode/dlnode/observe"
 )
 
@@ -61,8 +64,20 @@ func openHistory(dir string) (*observe.History, error) {
 }
 
 // readRuns reads the journals of runs, and prints which lines can't be used. No two of the runs have the same name.
-func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observe.History, err error) {
+func (m *Main) readRuns(dirs []string) (runs []*observe.Run, epochs [][]observe.Ended, err error) {
+	var paths []string
 	for _, dir := range dirs {
+		clusters := clustersIn(dir)
+		for _, cluster := range clusters {
+			r, ended, err := readCluster(cluster)
+			if err != nil {
+				return nil, nil, err
+			}
+			runs, epochs, paths = append(runs, r), append(epochs, ended), append(paths, string(cluster))
+		}
+		if len(clusters) > 0 {
+			continue
+		}
 		h, err := openHistory(dir)
 		if err != nil {
 			return nil, nil, err
@@ -76,10 +91,29 @@ func (m *Main) readRuns(dirs []string) (runs []*observe.Run, histories []*observ
 		if r.Legend, err = legend.Read(rundir.Dir(dir).Legend()); err != nil {
 			m.notef("%s is shown with the names and epochs of its job: %v", dir, err)
 		}
-		runs, histories = append(runs, &r), append(histories, h)
+		runs, epochs, paths = append(runs, &r), append(epochs, h.Epochs()), append(paths, dir)
 	}
-	makeNamesUnique(runs, dirs)
-	return runs, histories, nil
+	makeNamesUnique(runs, paths)
+	return runs, epochs, nil
+}
+
+// clustersIn returns the directories of PyTorch's clusters. Only their logbooks name the results and the epochs.
+func clustersIn(dir string) []rundir.Dir {
+	return slices.DeleteFunc(logbook.RunsIn(rundir.Dir(dir)), func(d rundir.Dir) bool {
+		return !files.Exists(d.Logbook()) || files.Exists(d.Legend())
+	})
+}
+
+func readCluster(dir rundir.Dir) (_ *observe.Run, epochs []observe.Ended, err error) {
+	book, err := logbook.Open(dir)
+	if err != nil {
+		return nil, nil, exit(codeData, err)
+	}
+	r, err := book.Read()
+	for _, e := range r.Epochs {
+		epochs = append(epochs, observe.Ended{Epoch: e})
+	}
+	return &r, epochs, err
 }
 
 // makeNamesUnique names runs by their whole paths if their directories have the same name.
