@@ -28,15 +28,18 @@ func Answer(dir, path string, offset int64, length int) ([]byte, error) {
 	}
 	name := filepath.Join(dir, filepath.FromSlash(path))
 	if path == "" || strings.HasSuffix(path, "/") {
-		return list(name)
+		return list(name, path)
 	}
 	return ReadPart(name, offset, length)
 }
 
-func list(dir string) (blob []byte, err error) {
+// list leaves out the files that Answer would refuse, since a client copies all that a checkpoint's listing has.
+func list(dir, path string) (blob []byte, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		blob = append(append(blob, e.Name()...), '\n')
+		if !e.Type().IsRegular() || served.MatchString(path+e.Name()) {
+			blob = append(append(blob, e.Name()...), '\n')
+		}
 	}
 	return blob, err
 }
