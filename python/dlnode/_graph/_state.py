@@ -57,7 +57,7 @@ class Entry(NamedTuple):
 
     @property
     def array_bytes(self) -> int:
-        return int(math.prod(self.shape)) * np.dtype(self.array_type).itemsize
+        return int(math.prod(self.shape) * np.dtype(self.array_type).itemsize)
 
 
 def entry_of(name: str, role: str, dtype: str, shape: tuple[int, ...], label: str) -> Entry:
